@@ -43,7 +43,7 @@ const redirect = (filter, file) => ({
 });
 writeMetafile("client-cjs", await bundle(built, "client.cjs"));
 const metafile = await bundle(built, "bundlers.mjs", {
-  plugins: [redirect(/^undici\/lib\/dispatcher\/pool\.js$/, "undici-pool.mjs")],
+  plugins: [redirect(/^\.\/undici\.js$/, "undici-pool.mjs")],
 });
 writeMetafile("client-esm", metafile);
 for (const name of ["undici-pool.mjs", "require-fallback.mjs"]) {

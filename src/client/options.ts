@@ -39,7 +39,7 @@ export interface ClientOptions {
   readonly retryBurst?: number;
   /** How long a call may wait for the user's rate limit in addition to its timeout. Default 0. */
   readonly rateLimitWaitMs?: number;
-  /** How long a failed endpoint is tried last; up to ten times as long if it keeps failing. Default 1,000. */
+  /** The pause before each probe of a failed endpoint; up to ten times as long after failed calls. Default 1,000. */
   readonly endpointRestMs?: number;
   /** How long connections are used before they are replaced, so that a change in DNS takes effect. Default 300,000. */
   readonly connectionAgeMaxMs?: number;

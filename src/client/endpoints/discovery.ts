@@ -146,7 +146,7 @@ export class Discovery {
 
   /** `/v1/cluster` needs no bucket, and every user may read it. */
   async #query(endpoint: Endpoint): Promise<Report> {
-    const response = await probe(endpoint, "/v1/cluster", this.#endpoints.headers);
+    const response = await probe(endpoint.priorityPool, "/v1/cluster", this.#endpoints.headers);
     if (response === undefined) return { endpoint };
     const status = membershipIn(response);
     if (status !== undefined) return { endpoint, status };
@@ -199,7 +199,7 @@ export class Discovery {
 
   /** @returns how many of these members have got an endpoint */
   async #find(ids: readonly string[], source: Endpoint, problems: string[]): Promise<number> {
-    const response = await probe(source, "/v1/nodes", this.#endpoints.headers);
+    const response = await probe(source.priorityPool, "/v1/nodes", this.#endpoints.headers);
     if (response === undefined) return 0;
     if (response.status !== 200) {
       problems.push(...refusalIn(refusedReport(source, response)));

@@ -1,12 +1,17 @@
+import dns from "node:dns";
 import { KvError } from "../../core/errors.ts";
+import { HostLookups } from "../../core/host-lookups.ts";
 import { CLUSTER_HEADER } from "../../core/node-routes.ts";
 import type { ClientCredentials, ClientLimits, ClientModules } from "../options.ts";
+import { clearTimeout, setTimeout } from "../timer.ts";
+import { Activity } from "./activity.ts";
 import { BatchPolicy } from "./batch-policy.ts";
 import { CongestionWindow } from "./congestion-window.ts";
 import { parseEndpoint, parseEndpoints } from "./parse-endpoint.ts";
-import { Pool, type PoolOptions } from "./pool.ts";
+import { Pool } from "./pool.ts";
 
-const CONNECT_TIMEOUT_MS = 2_000;
+/** An endpoint may be a suspect and a witness for several others at once. */
+const PROBE_CONNECTIONS_MAX = 4;
 /** Connections are opened on demand, so this matters only when as many leases are renewed at the same moment. */
 const PRIORITY_CONNECTIONS_MAX = 1_000;
 /** The initial and minimum sizes of an endpoint's congestion windows, in requests, calls and bytes. */
@@ -15,25 +20,37 @@ const CALLS = { start: 256, min: 16 };
 const BYTES = { start: 2 * 1024 * 1024, min: 1 };
 /** An endpoint that keeps failing is avoided for at most this many times `endpointRestMs`. */
 const COOLDOWN_FACTOR_MAX = 10;
+/** A partitioned node reports ready for about 3 s more, so its first probe waits this many times `endpointRestMs`. */
+const PARTITION_FACTOR = 4;
+/** When a connection breaks, no other that has been idle for this long is trusted. */
+const TRUSTED_IDLE_MS_MAX = 1_000;
 /** For a rate limit whose response names no time. */
 const RATE_LIMITED_MS = 1_000;
 /** Younger connections are not replaced, or every write to a read-only bucket would cost a handshake for each of them. */
 const CONNECTION_AGE_MS_MIN = 1_000;
 
-export interface Endpoint {
-  readonly url: string;
+interface Pools {
   pool: Pool;
   /** A separate pool for long polls, so that they cannot use up the connections for other calls. */
   watchPool: Pool;
   /** For writes that wait for a lock, so that watches cannot keep a free lock from being acquired. */
   waiterPool: Pool;
-  /** For lease renewals, releases and health checks, which must wait neither for long polls nor for a burst. */
+  /** For lease renewals, releases and status requests, which must wait neither for long polls nor for a burst. */
   priorityPool: Pool;
+  /** For health checks, which must not keep the process alive. */
+  probePool: Pool;
   /** When these pools were created. */
   connectedAt: number;
+}
+
+export interface Endpoint extends Pools {
+  readonly url: string;
+  readonly activity: Activity;
+  /** Why it is only a last resort, until it passes a probe or serves a call. */
+  ejected: "failed" | "silent" | undefined;
   /** Whether it is in {@link EndpointSet.all}. A routing table may be older than that list. */
   isInUse: boolean;
-  /** Other endpoints are preferred until this time. */
+  /** Other endpoints are preferred, and an ejected one is not probed, until this time. */
   cooldownUntil: number;
   /** The current cooldown; 0 if the endpoint has responded since it last failed. */
   cooldownMs: number;
@@ -58,6 +75,13 @@ export class EndpointSet {
   #endpoints: readonly Endpoint[] = [];
   /** Also those of endpoints that are being verified, or are finishing their requests after their removal. */
   readonly #pools = new Set<Pool>();
+  readonly #lookups = new HostLookups({
+    resolve: (name, options, done) => dns.lookup(name, options, done),
+    after: (ms, action) => {
+      const timer = setTimeout(action, ms);
+      return { cancel: () => clearTimeout(timer) };
+    },
+  });
   readonly #credentials: ClientCredentials;
   readonly #limits: ClientLimits;
   readonly #now: () => number;
@@ -134,11 +158,17 @@ export class EndpointSet {
     Object.assign(endpoint, this.#openPools(endpoint.url));
   }
 
-  #closePools({ pool, watchPool, waiterPool, priorityPool }: Endpoint): void {
-    for (const each of [pool, watchPool, waiterPool, priorityPool]) {
-      each.close(() => this.#pools.delete(each));
-    }
+  #closePools(endpoint: Endpoint): void {
+    for (const pool of poolsOf(endpoint)) pool.close(() => this.#pools.delete(pool));
   }
+
+  /**
+   * A NAT or firewall that has forgotten one connection has probably forgotten those to all endpoints, and each would
+   * cost an attempt. Those that have worked late in the lost request's wait stay, so a busy client keeps its connections.
+   */
+  readonly #closeUntrusted = (waitedMs: number): void => {
+    for (const pool of this.#pools) pool.closeIdle(Math.min(waitedMs / 2, TRUSTED_IDLE_MS_MAX));
+  };
 
   /** Prefers endpoints that this call has not tried, and among those the ones that are not in cooldown or rate-limited. */
   pick(tried: ReadonlySet<Endpoint>): Endpoint {
@@ -208,17 +238,29 @@ export class EndpointSet {
 
   #select(endpoint: Endpoint): Endpoint {
     this.#next = (this.#next + 1) % this.#endpoints.length;
-    // This call probes whether the endpoint has recovered. Other calls keep avoiding it in the meantime.
+    // An endpoint may pass a probe and still fail calls, so other calls keep avoiding it until this one has a response.
     if (endpoint.cooldownMs > 0) this.#coolDown(endpoint, endpoint.cooldownMs * 2);
     return endpoint;
   }
 
-  #isCoolingDown({ cooldownUntil }: Endpoint): boolean {
+  #isCoolingDown(endpoint: Endpoint): boolean {
+    return endpoint.ejected !== undefined || this.#hasCooldownLeft(endpoint);
+  }
+
+  #hasCooldownLeft({ cooldownUntil }: Endpoint): boolean {
     return cooldownUntil > 0 && cooldownUntil > this.#now();
   }
 
+  /** The endpoints that are silent, or have just failed a call or a probe. */
   get coolingDown(): readonly Endpoint[] {
-    return this.#endpoints.filter((endpoint) => this.#isCoolingDown(endpoint));
+    return this.#endpoints.filter(
+      (each) => each.ejected === "silent" || this.#hasCooldownLeft(each),
+    );
+  }
+
+  /** Whether an endpoint that is not ejected is left for this call. */
+  hasAlternative(tried: ReadonlySet<Endpoint>): boolean {
+    return this.#endpoints.some((each) => each.ejected === undefined && !tried.has(each));
   }
 
   /** How many this call has not tried yet. */
@@ -237,7 +279,31 @@ export class EndpointSet {
 
   /** @param waitMs how long the endpoint has asked to be left alone */
   failed(endpoint: Endpoint, waitMs = 0): void {
+    endpoint.ejected ??= "failed";
     this.#coolDown(endpoint, Math.max(endpoint.cooldownMs, waitMs));
+  }
+
+  /** The node reaches too few replicas. Unless other endpoints fail too, it is probably partitioned. */
+  lacksQuorum(endpoint: Endpoint): void {
+    const isAlone = this.#endpoints.every((each) => each === endpoint || !each.ejected);
+    this.failed(endpoint, isAlone ? PARTITION_FACTOR * this.#limits.endpointRestMs : 0);
+  }
+
+  wentSilent(endpoint: Endpoint): void {
+    endpoint.ejected = "silent";
+    this.failed(endpoint);
+    for (const pool of poolsOf(endpoint)) pool.closeIdle(0);
+  }
+
+  isProbeDue(endpoint: Endpoint): boolean {
+    return endpoint.ejected !== undefined && !this.#hasCooldownLeft(endpoint);
+  }
+
+  probed(endpoint: Endpoint, { isReady }: { readonly isReady: boolean }): void {
+    // A call that has ended there meanwhile is better evidence.
+    if (!this.isProbeDue(endpoint)) return;
+    if (isReady) endpoint.ejected = undefined;
+    else endpoint.cooldownUntil = this.#now() + this.#limits.endpointRestMs;
   }
 
   rateLimited(endpoint: Endpoint, retryAfterMs: number = RATE_LIMITED_MS): void {
@@ -246,6 +312,7 @@ export class EndpointSet {
   }
 
   responded(endpoint: Endpoint): void {
+    endpoint.ejected = undefined;
     endpoint.cooldownMs = 0;
     endpoint.cooldownUntil = 0;
   }
@@ -270,6 +337,8 @@ export class EndpointSet {
     return {
       url,
       ...this.#openPools(url),
+      activity: new Activity(),
+      ejected: undefined,
       isInUse: false,
       cooldownUntil: 0,
       cooldownMs: 0,
@@ -282,19 +351,14 @@ export class EndpointSet {
     };
   }
 
-  #openPools(
-    url: string,
-  ): Pick<Endpoint, "pool" | "watchPool" | "waiterPool" | "priorityPool" | "connectedAt"> {
-    const { token: _, ...credentials } = this.#credentials;
-    const options: PoolOptions = {
-      maxResponseSize: this.#limits.responseBytesMax,
-      connect: { ...credentials, timeout: CONNECT_TIMEOUT_MS },
-      // undici's own timeouts are off by up to a second, so each attempt has a timer of its own.
-      headersTimeout: 0,
-      bodyTimeout: 0,
-    };
-    const poolOf = (connections: number): Pool => {
-      const pool = new Pool(url, { ...options, connections });
+  #openPools(url: string): Pools {
+    const { token: _, ...tls } = this.#credentials;
+    const { responseBytesMax } = this.#limits;
+    const poolOf = (connectionsMax: number, { isBackground = false } = {}): Pool => {
+      const pool = new Pool(
+        { url, tls, responseBytesMax, connectionsMax, isBackground },
+        { lookups: this.#lookups, onBroken: this.#closeUntrusted },
+      );
       this.#pools.add(pool);
       return pool;
     };
@@ -304,9 +368,14 @@ export class EndpointSet {
       watchPool: poolOf(watchesMax),
       waiterPool: poolOf(watchesMax),
       priorityPool: poolOf(PRIORITY_CONNECTIONS_MAX),
+      probePool: poolOf(PROBE_CONNECTIONS_MAX, { isBackground: true }),
       connectedAt: this.#now(),
     };
   }
+}
+
+function poolsOf({ pool, watchPool, waiterPool, priorityPool, probePool }: Pools): readonly Pool[] {
+  return [pool, watchPool, waiterPool, priorityPool, probePool];
 }
 
 /** The token is sent in a header, which takes only some characters. */

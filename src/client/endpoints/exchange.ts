@@ -2,10 +2,17 @@ import type { Dispatcher } from "undici";
 import { concatBytes } from "../../core/encoding/bytes.ts";
 import type { HttpResponse } from "../responses/response.ts";
 import { onAbort } from "../shared-signal.ts";
-import { clearTimeout, setImmediate, setTimeout, TIMER_MS_MAX } from "../timer.ts";
+import { clearTimeout, now, setImmediate, setTimeout, TIMER_MS_MAX } from "../timer.ts";
 import type { KeyMethod } from "../../core/key-operations.ts";
+import type { Activity, PendingAttempt } from "./activity.ts";
+import type { Connection } from "./connection.ts";
+import type { Borrower, Pool } from "./pool.ts";
 
 const PROBE_TIMEOUT_MS = 2_000;
+/** A connection that was idle for this long may have been forgotten by a NAT, and is no sign of an overloaded node. */
+const STALE_MS = 1_000;
+/** An abort after this long without a response is taken for the caller's own timeout. */
+const ABORT_AS_TIMEOUT_MS = 100;
 
 export interface HttpRequest {
   readonly method: KeyMethod;
@@ -17,35 +24,56 @@ export interface HttpRequest {
 /** Only `unsent` proves that no node saw the request. */
 export type Exchanged =
   | { readonly kind: "responded"; readonly response: HttpResponse }
-  | { readonly kind: "lost" | "unsent"; readonly cause: Error; readonly timedOut: boolean };
+  | {
+      readonly kind: "lost" | "unsent";
+      readonly cause: Error;
+      readonly timedOut: boolean;
+      /** The endpoint alone was silent, or the connection stale, so the cluster's load is not the cause. */
+      readonly isLocal: boolean;
+    };
+
+/** For the attempt of a call, which the health checks watch. */
+interface Watch {
+  readonly activity: Activity;
+  readonly isDue: boolean;
+  /** Whether the call would go on at another endpoint. */
+  readonly canFailOver: () => boolean;
+}
+
+interface ExchangeOptions {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
+  readonly watch?: Watch;
+}
+
+type GiveUp = "timeout" | "abort" | "silence";
 
 /**
  * Sends one request. Never rejects: the kind of failure in the result determines whether a retry is safe. Gives up
  * after `timeoutMs`, or when the signal aborts.
  */
 export function exchange(
-  endpoint: {
-    readonly pool: Pick<Dispatcher, "dispatch">;
-    readonly headers: HttpRequest["headers"];
-  },
+  { pool, headers }: { readonly pool: Pool; readonly headers: HttpRequest["headers"] },
   request: HttpRequest,
-  { timeoutMs, signal }: { timeoutMs: number; signal: AbortSignal | undefined },
+  { timeoutMs, signal, watch }: ExchangeOptions,
 ): Promise<Exchanged> {
   return new Promise((resolve) => {
-    const handler = new ExchangeHandler((exchanged) => {
+    const { method, path, body } = request;
+    const sent = { method, path, headers: Object.assign({}, headers, request.headers), body };
+    const handler = new ExchangeHandler(sent, pool, watch, (exchanged) => {
       clearTimeout(timer);
       signal?.removeEventListener("abort", abort);
       resolve(exchanged);
     });
-    const abort = () => handler.abandon(new Error("aborted"));
+    const abort = () => handler.abandon("abort", "aborted");
     const expire = () =>
-      handler.abandon(new Error(`no response within ${Math.round(timeoutMs)} ms`));
+      handler.abandon("timeout", `no response within ${Math.round(timeoutMs)} ms`);
     // If the event loop was blocked, the response may already have arrived. Node.js reads it before it runs immediates.
     const timer = setTimeout(() => setImmediate(expire), Math.min(timeoutMs, TIMER_MS_MAX));
+    if (pool.isBackground) timer.unref();
     if (signal !== undefined) onAbort(signal, abort);
-    const { method, path, body } = request;
-    const headers = Object.assign({}, endpoint.headers, request.headers);
-    endpoint.pool.dispatch({ method, path, headers, body: body ?? null }, handler);
+    watch?.activity.begin(handler);
+    pool.acquire(handler);
   });
 }
 
@@ -54,7 +82,7 @@ export function exchange(
  * @returns undefined if there is no response
  */
 export async function probe(
-  { priorityPool: pool }: { readonly priorityPool: Pick<Dispatcher, "dispatch"> },
+  pool: Pool,
   path: string,
   headers: HttpRequest["headers"],
 ): Promise<HttpResponse | undefined> {
@@ -68,32 +96,87 @@ export async function probe(
  * undici calls `onRequestStart` immediately before it writes the first byte to a socket, and writes nothing if that
  * throws. So a request that ends before that was provably never sent.
  */
-class ExchangeHandler implements Dispatcher.DispatchHandler {
-  readonly #settle: (exchanged: Exchanged) => void;
+class ExchangeHandler implements Dispatcher.DispatchHandler, Borrower, PendingAttempt {
+  readonly #request: HttpRequest;
+  readonly #pool: Pool;
+  readonly #watch: Watch | undefined;
+  readonly #onSettled: (exchanged: Exchanged) => void;
+  readonly #begunAt = now();
+  #connection: Connection | undefined;
   #controller: Dispatcher.DispatchController | undefined;
-  #abandoned: Error | undefined;
+  #abandoned: { readonly why: GiveUp; readonly cause: Error } | undefined;
   #isSettled = false;
   #status = 0;
   readonly #headers = new Map<string, string>();
   readonly #chunks: Uint8Array[] = [];
 
-  constructor(settle: (exchanged: Exchanged) => void) {
-    this.#settle = (exchanged) => {
-      this.#isSettled = true;
-      settle(exchanged);
-    };
+  constructor(
+    request: HttpRequest,
+    pool: Pool,
+    watch: Watch | undefined,
+    onSettled: (exchanged: Exchanged) => void,
+  ) {
+    this.#request = request;
+    this.#pool = pool;
+    this.#watch = watch;
+    this.#onSettled = onSettled;
   }
 
-  abandon(cause: Error): void {
+  get isDue(): boolean {
+    return this.#watch?.isDue ?? true;
+  }
+
+  get bytes(): number {
+    return this.#request.body?.length ?? 0;
+  }
+
+  use(connection: Connection): void {
+    this.#connection = connection;
+    const { method, path, headers, body = null } = this.#request;
+    connection.client.dispatch({ method, path, headers, body }, this);
+  }
+
+  failOver(): void {
+    if (this.#watch?.canFailOver() !== true) return;
+    const ms = Math.round(now() - this.#begunAt);
+    this.abandon("silence", `no response within ${ms} ms, nor to a probe`);
+  }
+
+  abandon(why: GiveUp, message: string): void {
     if (this.#isSettled) return;
-    this.#abandoned = cause;
-    if (this.#controller === undefined) this.#settle({ kind: "unsent", cause, timedOut: true });
-    else this.#controller.abort(cause);
+    const cause = new Error(message);
+    this.#abandoned = { why, cause };
+    if (this.#controller !== undefined) return this.#controller.abort(cause);
+    this.#pool.stopWaiting(this);
+    // After a timeout, the retry may need the connection.
+    if (why !== "timeout") this.#connection?.stopConnecting();
+    this.fail(cause);
+  }
+
+  fail(cause: Error): void {
+    const why = this.#abandoned?.why;
+    const timedOut = why !== undefined;
+    const isSilent = why === "silence";
+    if (this.#controller === undefined) {
+      return this.#settle({
+        kind: "unsent",
+        cause: this.#pool.explain(cause),
+        timedOut,
+        isLocal: isSilent,
+      });
+    }
+    const waitedMs = now() - this.#begunAt;
+    const usedAt = this.#connection?.usedAt;
+    const isUnwanted = why === "abort" && !(this.isDue && waitedMs >= ABORT_AS_TIMEOUT_MS);
+    const isBroken = usedAt !== undefined && !isSilent && !isUnwanted;
+    if (isBroken) this.#pool.onBroken(waitedMs);
+    const isStale = isBroken && this.#begunAt - usedAt >= STALE_MS;
+    this.#settle({ kind: "lost", cause, timedOut, isLocal: isSilent || isStale });
   }
 
   onRequestStart(controller: Dispatcher.DispatchController): void {
     // Not `controller.abort`, which would also close the connection.
-    if (this.#abandoned !== undefined) throw this.#abandoned;
+    if (this.#abandoned !== undefined) throw this.#abandoned.cause;
     this.#controller = controller;
   }
 
@@ -102,6 +185,7 @@ class ExchangeHandler implements Dispatcher.DispatchHandler {
     status: number,
     headers: Readonly<Record<string, string | string[] | undefined>>,
   ): void {
+    this.#noteHeard();
     this.#status = status;
     // An informational response may have come first.
     if (this.#headers.size > 0) this.#headers.clear();
@@ -111,6 +195,7 @@ class ExchangeHandler implements Dispatcher.DispatchHandler {
   }
 
   onResponseData(_controller: Dispatcher.DispatchController, chunk: Uint8Array): void {
+    this.#noteHeard();
     this.#chunks.push(chunk);
   }
 
@@ -121,10 +206,31 @@ class ExchangeHandler implements Dispatcher.DispatchHandler {
       body: concatBytes(this.#chunks),
     };
     this.#settle({ kind: "responded", response });
+    this.#returnConnection({ isUsable: true });
   }
 
   onResponseError(_controller: Dispatcher.DispatchController, cause: Error): void {
-    const kind = this.#controller === undefined ? "unsent" : "lost";
-    this.#settle({ kind, cause, timedOut: this.#abandoned !== undefined });
+    if (!this.#isSettled) this.fail(cause);
+    const wasSkipped = this.#controller === undefined && cause === this.#abandoned?.cause;
+    this.#returnConnection({ isUsable: wasSkipped });
+  }
+
+  #noteHeard(): void {
+    if (this.#watch !== undefined) this.#watch.activity.wasHeard = true;
+  }
+
+  #settle(exchanged: Exchanged): void {
+    this.#isSettled = true;
+    const latencyMs = exchanged.kind === "responded" ? now() - this.#begunAt : undefined;
+    this.#watch?.activity.end(this, latencyMs);
+    this.#onSettled(exchanged);
+  }
+
+  #returnConnection({ isUsable }: { readonly isUsable: boolean }): void {
+    const connection = this.#connection;
+    if (connection === undefined) return;
+    this.#connection = undefined;
+    if (isUsable) this.#pool.release(connection);
+    else this.#pool.discard(connection);
   }
 }

@@ -28,7 +28,10 @@ export class Topology {
     const { all, headers } = this.#endpoints;
     const path = `/v1/routing/${bucket}`;
     const responses = await Promise.all(
-      all.map(async (endpoint) => ({ endpoint, response: await probe(endpoint, path, headers) })),
+      all.map(async (endpoint) => ({
+        endpoint,
+        response: await probe(endpoint.priorityPool, path, headers),
+      })),
     );
     const nodes: EndpointRoutes[] = [];
     let hasOthers = false;

@@ -9,12 +9,14 @@ import type { AttemptEnd, CallQueue, Reservation } from "./call-queue.ts";
 import type { Discovery } from "../endpoints/discovery.ts";
 import type { Endpoint, EndpointSet } from "../endpoints/endpoints.ts";
 import { exchange, type Exchanged, type HttpRequest } from "../endpoints/exchange.ts";
+import type { HealthChecks } from "../endpoints/health-checks.ts";
 import type { Outage } from "./outage.ts";
 import type { RetryBudget } from "./retry-budget.ts";
 
 export interface CallContext {
   readonly limits: ClientLimits;
   readonly endpoints: EndpointSet;
+  readonly health: HealthChecks;
   readonly queue: CallQueue;
   readonly budget: RetryBudget;
   readonly outage: Outage;
@@ -45,6 +47,8 @@ export interface BucketSite {
 export interface Failed extends Refusal {
   /** The request was never sent, so it cost no node any work. */
   readonly unsent: boolean;
+  /** See {@link Exchanged}. */
+  readonly isLocal?: boolean;
 }
 
 export const ATTEMPT_TIMEOUT_MIN_MS = 1_000;
@@ -86,18 +90,20 @@ interface AttemptPlan<T> {
   readonly timeoutMs: number;
   /** The attempt number that the node sees. */
   readonly nth: number;
+  /** Whether the call would go on at another endpoint if this attempt were abandoned. */
+  readonly canFailOver: () => boolean;
   /** For a coalesced batch: the errors of its calls, which say as much about the endpoint as an error response. */
-  readonly errorsIn?: (value: T) => readonly ErrorCode[];
+  readonly errorsIn?: (value: T) => readonly KvError[];
 }
 
 /** Makes one attempt, and updates the endpoint's health before releasing its capacity to the next call. */
 export async function attemptAt<T>(
   { endpoint, begin, end }: Reservation,
   call: Call<T>,
-  { timeoutMs, nth, errorsIn }: AttemptPlan<T>,
+  { timeoutMs, nth, canFailOver, errorsIn }: AttemptPlan<T>,
   callContext: CallContext,
 ): Promise<{ readonly value: T } | Failed> {
-  const { endpoints, discovery, condition, limits } = callContext;
+  const { endpoints, health, discovery, condition, limits } = callContext;
   const { signal } = call;
   const from = begin();
   let ended: AttemptEnd["end"] = "unsent";
@@ -105,12 +111,15 @@ export async function attemptAt<T>(
     signal?.throwIfAborted();
     const request = requestOf(call, { timeoutMs, attempt: nth });
     discovery?.poll();
+    health.poll();
     const headers = condition ? { ...endpoints.headers, ...condition } : endpoints.headers;
     if (from - endpoint.connectedAt > limits.connectionAgeMaxMs) endpoints.reconnect(endpoint);
     const pool = poolFor(call, endpoint);
+    const isDue = call.isLongPoll !== true || call.hasPriority === true;
     const exchanged = await exchange({ pool, headers }, request, {
       timeoutMs,
       signal: attemptSignal(call),
+      watch: { activity: endpoint.activity, isDue, canFailOver },
     });
     if (exchanged.kind === "responded") {
       if (noteResponse(exchanged.response, { endpoint, from }, callContext)) ended = "responded";
@@ -121,8 +130,14 @@ export async function attemptAt<T>(
     }
     signal?.throwIfAborted();
     const result = classify(call, endpoint, exchanged);
-    const codes = "value" in result ? errorsIn?.(result.value) : [result.error.code];
-    if (codes === undefined) return result;
+    const errors = "value" in result ? errorsIn?.(result.value) : [result.error];
+    // The remaining requests of a partitioned node must not readmit it.
+    const isFailing = errors?.some(endpoint.ejected ? isQuorumFailure : isUnavailable) === true;
+    if (ended === "responded" && !isFailing) endpoints.responded(endpoint);
+    if (errors === undefined) return result;
+    const codes = errors.map(({ code }) => code);
+    if (exchanged.kind === "responded" && errors.some(isUnavailable))
+      endpoints.lacksQuorum(endpoint);
     if (exchanged.kind !== "responded" || codes.some((code) => NODE_LOCAL_ERRORS.has(code))) {
       endpoints.failed(endpoint);
     }
@@ -133,6 +148,16 @@ export async function attemptAt<T>(
   } finally {
     end({ from, end: ended });
   }
+}
+
+/** The errors with which a partitioned node ends its requests. */
+export function isQuorumFailure(error: KvError): boolean {
+  return isUnavailable(error) || error.code === "read-timeout" || error.code === "write-unknown";
+}
+
+/** The node knew before the deadline that it reaches too few replicas. */
+function isUnavailable({ code, data }: KvError): boolean {
+  return (code === "read-unavailable" || code === "write-unavailable") && data.atDeadline !== true;
 }
 
 /** Only a response from a node of the cluster shows that the endpoint works. @returns whether it is one */
@@ -147,7 +172,6 @@ function noteResponse(
     discovery?.missed();
     return false;
   }
-  endpoints.responded(endpoint);
   if (refusal?.error.code === "rate-limited")
     endpoints.rateLimited(endpoint, refusal.error.data.retryAfterMs);
   outage.end(from);
@@ -161,7 +185,7 @@ function poolFor<T>(call: Call<T>, { pool, watchPool, waiterPool, priorityPool }
   if (call.isLongPoll !== true) return pool;
   if (call.hasPriority !== true) return isWrite(call) ? waiterPool : watchPool;
   // Any idle connection is better than a new one, which waits in the node's accept queue behind those of new watches.
-  return [priorityPool, waiterPool, pool].find(({ stats }) => stats.free > 0) ?? priorityPool;
+  return [priorityPool, waiterPool, pool].find(({ hasIdle }) => hasIdle) ?? priorityPool;
 }
 
 function requestOf<T>(
@@ -196,9 +220,9 @@ function classify<T>(
     const interpreted = call.interpret(exchanged.response);
     return "value" in interpreted ? interpreted : { ...interpreted, unsent: false };
   }
-  const { cause } = exchanged;
+  const { cause, isLocal } = exchanged;
   // Other calls are using all connections to the endpoint, so a node runs there.
-  if (exchanged.kind === "unsent" && exchanged.timedOut && pool.stats.connected > 0) {
+  if (exchanged.kind === "unsent" && exchanged.timedOut && !isLocal && pool.isConnected) {
     const code = isWrite(call) ? "write-unavailable" : "read-timeout";
     const busy = `${url}: no connection was free in time; nothing was sent`;
     return { error: new KvError(code, busy, {}, { cause }), retry: "after", unsent: true };
@@ -215,6 +239,7 @@ function classify<T>(
     error: new KvError(code, `${url}: ${causeText(cause)}`, {}, { cause }),
     retry: ERRORS[code].retry,
     unsent: false,
+    isLocal,
     // A TCP proxy without a backend accepts the connection, and then closes it.
     reachedNoNode: !exchanged.timedOut && isReset(cause),
   };

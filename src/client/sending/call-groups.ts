@@ -67,7 +67,7 @@ export class CallGroups<T extends Grouped> {
       endpoint.calls.available,
       endpoint.batching.callsMax,
     );
-    // An endpoint that has failed is probed with one call.
+    // An endpoint that has failed gets single calls until it has served one.
     if (size < BATCH_CALLS_MIN || endpoint.cooldownMs > 0) return NONE;
     if (!endpoint.batching.allows(leader.call.method === "GET" ? "reads" : "writes")) return NONE;
     const followers: T[] = [];

@@ -11,6 +11,7 @@ import { CallQueue } from "./call-queue.ts";
 import { Discovery } from "../endpoints/discovery.ts";
 import { EndpointSet } from "../endpoints/endpoints.ts";
 import { exchange } from "../endpoints/exchange.ts";
+import { HealthChecks } from "../endpoints/health-checks.ts";
 import { KeyQueue, type KeyRequest } from "./key-queue.ts";
 import { Outage } from "./outage.ts";
 import { perform } from "./perform.ts";
@@ -60,7 +61,8 @@ export class CallRunner {
       const outage = new Outage(() => queue.resume());
       const queue: CallQueue = new CallQueue(limits, { endpoints, router, outage, now });
       const discovery = limits.discoverNodes ? new Discovery({ endpoints, now }) : undefined;
-      return { limits, modules, endpoints, queue, budget, outage, discovery };
+      const health = new HealthChecks(endpoints);
+      return { limits, modules, endpoints, health, queue, budget, outage, discovery };
     });
     this.#callContext = this.#contexts[0] as CallContext;
     this.#sites = sites.length > 1 ? new Sites(this.#contexts) : undefined;
@@ -167,6 +169,7 @@ export class CallRunner {
   }
 
   async disconnect(): Promise<void> {
+    for (const { health } of this.#contexts) health.stop();
     await Promise.all(this.#contexts.map(({ endpoints }) => endpoints.close()));
   }
 

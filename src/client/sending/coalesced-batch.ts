@@ -1,5 +1,5 @@
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
-import { KvError, type ErrorCode } from "../../core/errors.ts";
+import { KvError } from "../../core/errors.ts";
 import { textBytes } from "../text-bytes.ts";
 import { resultsOf } from "../responses/batch-results.ts";
 import { isoOf } from "../responses/reading.ts";
@@ -21,6 +21,7 @@ import {
 import { attemptSignal, type Call } from "./call.ts";
 import type { BatchMember, BatchReservation, CoalescedAttempt, Reservation } from "./call-queue.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";
+import type { Retries } from "./retries.ts";
 
 /** How long an endpoint gets only single requests, after it has rejected a batch or failed on one in a foreign way. */
 const REJECTED_MS = 5 * 60_000;
@@ -32,17 +33,17 @@ type Result = CoalescedAttempt<unknown>["result"];
 /**
  * Makes the first attempt of a call and of its followers in one batch request. Each call gets what its own request
  * would have got, and decides about retries itself.
- * @param waitedMs how much of its timeout the call has spent waiting for a site
+ * @param retries those of the leading call
  */
 export function leadBatch<T>(
   call: Call<T>,
   { reservation, followers }: BatchReservation,
   callContext: CallContext,
-  waitedMs: number,
+  retries: Retries,
 ): Promise<CoalescedAttempt<T>> {
   const attempt = new Promise<CoalescedAttempt<unknown>>((resolve, reject) => {
     const members: readonly BatchMember[] = [{ call, resolve, reject }, ...followers];
-    send(members, reservation, callContext, waitedMs).catch((error: unknown) => {
+    send(members, reservation, callContext, retries).catch((error: unknown) => {
       for (const member of members) member.reject(error);
     });
   });
@@ -53,7 +54,7 @@ async function send(
   admitted: readonly BatchMember[],
   reservation: Reservation,
   callContext: CallContext,
-  waitedMs: number,
+  retries: Retries,
 ): Promise<void> {
   const { members, signal, release } = watchSignals(admitted);
   const calls = members.map(({ call }) => call);
@@ -63,10 +64,14 @@ async function send(
   const sentAt = callContext.modules.now();
   // The followers may have waited less, so the leader cannot shorten their attempt to nothing.
   const { timeoutMs } = first;
-  const remainingMs = Math.max(timeoutMs - waitedMs, Math.min(timeoutMs, ATTEMPT_TIMEOUT_MIN_MS));
+  const remainingMs = Math.max(
+    timeoutMs - retries.waitedMs,
+    Math.min(timeoutMs, ATTEMPT_TIMEOUT_MIN_MS),
+  );
   const untried = callContext.endpoints.untried(new Set());
   const limitMs = attemptMs(first, { remainingMs, attempt: 1, untried }, callContext.limits);
-  const plan = { timeoutMs: Math.min(remainingMs, limitMs), nth: 1, errorsIn };
+  const canFailOver = (): boolean => retries.canFailOver(calls);
+  const plan = { timeoutMs: Math.min(remainingMs, limitMs), nth: 1, canFailOver, errorsIn };
   try {
     const batch = batchCall(first, calls, { endpoint, signal });
     const outcome = await attemptAt(reservation, batch, plan, callContext);
@@ -206,10 +211,10 @@ function withoutResponse(failed: Failed, { method }: Call<unknown>): Result {
   return isTooLarge && method === "GET" ? undefined : failed;
 }
 
-function errorsIn(results: readonly Result[]): readonly ErrorCode[] {
-  const codes: ErrorCode[] = [];
+function errorsIn(results: readonly Result[]): readonly KvError[] {
+  const errors: KvError[] = [];
   for (const result of results) {
-    if (result !== undefined && "error" in result) codes.push(result.error.code);
+    if (result !== undefined && "error" in result) errors.push(result.error);
   }
-  return codes;
+  return errors;
 }

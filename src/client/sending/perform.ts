@@ -32,7 +32,7 @@ export async function perform<T>(
     if (bucketSite && bucketSite.current !== callContext && withdraw(admission, modules.now()))
       continue;
     if (typeof admission !== "string" && admission.kind === "batch") {
-      admission = await leadBatch(call, admission, callContext, retries.waitedMs);
+      admission = await leadBatch(call, admission, callContext, retries);
     }
     const sentAt = sentAtOf(admission) ?? modules.now();
     sharedStart.begunAt ??= sentAt - retries.waitedMs;
@@ -58,7 +58,8 @@ export async function perform<T>(
     } else {
       const progress = { remainingMs, attempt, untried: endpoints.untried(tried) };
       const timeoutMs = Math.min(remainingMs, attemptMs(call, progress, limits));
-      result = await attemptAt(admission, call, { timeoutMs, nth: retries.nth }, callContext);
+      const plan = { timeoutMs, nth: retries.nth, canFailOver: () => retries.canFailOver() };
+      result = await attemptAt(admission, call, plan, callContext);
     }
     // The call had no effect, and this does not count as an attempt.
     if (result === undefined) continue;

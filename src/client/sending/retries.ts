@@ -2,8 +2,14 @@ import { RETRY_HORIZON_MS } from "../../core/attempts/attempt.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";
 import { gatewayWaitMs, loopPauseMs } from "../responses/retry-after.ts";
-import { NODE_LOCAL_ERRORS, type BucketSite, type CallContext, type Failed } from "./attempt.ts";
-import { isWrite, type Call, type SharedStart } from "./call.ts";
+import {
+  isQuorumFailure,
+  NODE_LOCAL_ERRORS,
+  type BucketSite,
+  type CallContext,
+  type Failed,
+} from "./attempt.ts";
+import { changesCluster, isWrite, type Call, type SharedStart } from "./call.ts";
 
 /** Shared by all calls to save memory, because many may be queued. */
 const NONE: ReadonlySet<Endpoint> = new Set();
@@ -43,6 +49,7 @@ export class Retries {
   /** The attempts that only time limits: those that met a rate limit or a read-only site, or were made at another site. */
   #limitedAttempts = 0;
   #hasReconnected = false;
+  #hasFreeRetry = true;
   #outageAttempts = 0;
   #extendedMs = 0;
   /** When the first attempt that may have been applied was sent. */
@@ -76,6 +83,19 @@ export class Retries {
   /** Whether the endpoint has asked this call not to come back yet. */
   isHeldBy(endpoint: Endpoint): boolean {
     return this.#heldMs(endpoint) > 0;
+  }
+
+  /**
+   * Whether to abandon the attempt at an endpoint that has just been ejected. Without a retry to follow, waiting is the
+   * call's only chance. A change of the cluster waits too, because its retry could be refused due to its first attempt.
+   * @param calls all that share the request
+   */
+  canFailOver(calls: readonly Call<unknown>[] = [this.#call]): boolean {
+    // An aborted write of an `ordered` client holds up the next one until it has its response.
+    const mustFinish = calls.some((call) => call.finishesAttempt && call.signal?.aborted);
+    if (mustFinish || changesCluster(this.#call)) return false;
+    if (!this.#context.endpoints.hasAlternative(this.tried)) return false;
+    return this.#call.isLongPoll === true || (this.#hasAttemptsLeft() && this.#mayRetryFreely());
   }
 
   /** Call it before each attempt. The failures at one site say nothing about another. */
@@ -123,7 +143,9 @@ export class Retries {
 
     const isOutage = this.#isOutage(failed);
     this.marginMs = marginMs(this.#call, { error, isOutage });
-    const pauseMs = this.#pauseMs(failed.error, { hasUntried, isOutage });
+    const pauseMs = this.#skipsBackoff(failed)
+      ? 0
+      : this.#pauseMs(failed.error, { hasUntried, isOutage });
     if (failed.error.code === "rate-limited") this.#extend(pauseMs, failed.sentAt);
     else if (isOutage) this.#outageAttempts += 1;
     if (pauseMs >= this.#leftMs(isOutage) || !this.#spend(failed, isOutage)) {
@@ -203,6 +225,13 @@ export class Retries {
     return outage.hasConnected && (unsent || outage.hasLastedSince(sentAt));
   }
 
+  /** Backoff relieves a struggling cluster. It only delays a call that leaves one failed node for a healthy one. */
+  #skipsBackoff({ error, isLocal }: FailedAttempt): boolean {
+    if (this.#heldUntil !== undefined || !this.#context.endpoints.hasAlternative(this.tried))
+      return false;
+    return isLocal === true || (this.attempt === 1 && isQuorumFailure(error));
+  }
+
   /** A `Retry-After` plus jitter, or else exponential backoff with full jitter, so that clients do not retry in step. */
   #pauseMs(
     error: KvError,
@@ -256,12 +285,27 @@ export class Retries {
   }
 
   /** @returns whether `attemptsMax` and the retry budget allow another attempt */
-  #spend({ error, unsent, isCoalesced }: FailedAttempt, isOutage: boolean): boolean {
-    const { limits, budget } = this.#context;
+  #spend({ error, unsent, isLocal, isCoalesced }: FailedAttempt, isOutage: boolean): boolean {
+    const { budget } = this.#context;
     if (this.#call.isLongPoll === true || error.code === "rate-limited") return true;
+    if (!this.#hasAttemptsLeft()) return false;
+    if (unsent || isOutage) return true;
+    if (isLocal === true && this.#mayRetryFreely()) {
+      this.#hasFreeRetry = false;
+      return true;
+    }
+    return isCoalesced ? budget.spendCoalesced() : budget.spend();
+  }
+
+  #hasAttemptsLeft(): boolean {
+    const { limits } = this.#context;
     const exempt = this.#limitedAttempts + (limits.isAttemptsMaxSet ? 0 : this.#outageAttempts);
-    if (this.attempt - exempt >= limits.attemptsMax) return false;
-    return unsent || isOutage || (isCoalesced ? budget.spendCoalesced() : budget.spend());
+    return this.attempt - exempt < limits.attemptsMax;
+  }
+
+  /** One retry after a silent endpoint or a stale connection needs no budget, unless the user allows none at all. */
+  #mayRetryFreely(): boolean {
+    return this.#hasFreeRetry && this.#context.limits.retryBurst >= 1;
   }
 
   /** All endpoints get another try, except those whose `Retry-After` outlasts the pause. */

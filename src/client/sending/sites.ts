@@ -245,7 +245,8 @@ async function checkSite(site: CallContext, bucket: string): Promise<SiteReport 
   discovery?.poll();
   const query = async (endpoint: Endpoint): Promise<SiteReport> => {
     const sentAt = modules.now();
-    const response = await probe(endpoint, `/v1/mirrors/${bucket}/replication`, endpoints.headers);
+    const path = `/v1/mirrors/${bucket}/replication`;
+    const response = await probe(endpoint.priorityPool, path, endpoints.headers);
     const report = response && reportIn(response);
     if (report === undefined) throw new Error(`${endpoint.url} ${problemIn(response)}`);
     outage.end(sentAt);

@@ -125,7 +125,7 @@ describe("the package that npm pack builds", () => {
   });
 
   test.each(PACKAGES)("%s loads the undici that the project has installed", async (name) => {
-    const loaded = `require("${name}"); console.log(require.resolve("undici/lib/dispatcher/pool.js") in require.cache)`;
+    const loaded = `require("${name}"); console.log(require.resolve("undici/lib/dispatcher/client.js") in require.cache)`;
     expect(await project.run(process.execPath, "-e", loaded)).toBe("true\n");
   });
 

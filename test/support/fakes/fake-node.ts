@@ -1,5 +1,6 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
+import { PROBE_AGENT } from "../../../src/client/endpoints/health-checks.ts";
 import { ERROR_DOCS } from "../../../src/core/error-docs.ts";
 import { ERRORS, type ErrorCode } from "../../../src/core/errors.ts";
 
@@ -100,6 +101,8 @@ export class FakeNode implements AsyncDisposable {
     });
     let requestCount = 0;
     server.on("request", (request, response) => {
+      // Whether a client probes depends on the machine's speed, so probes are neither scripted nor recorded.
+      if (request.headers["user-agent"] === PROBE_AGENT) return void response.end();
       const handler = behaviours[Math.min(requestCount++, behaviours.length - 1)] ?? behaviours[0];
       void node.#serve(request, response, handler);
     });

@@ -280,45 +280,6 @@ describe("failover", () => {
     await client.close();
   });
 
-  test("a hung endpoint is probed by one call at a time, at growing intervals, until it recovers", async () => {
-    const clock = await manualClock();
-    let hasRecovered = false;
-    await using hung = await FakeNode.open(() => (hasRecovered ? found("v") : "hang"));
-    await using node = await FakeNode.open(() => found("v"));
-    let now = 0;
-    const client = new KvClient(
-      { endpoints: [hung.url, node.url], attemptTimeoutMs: 200, endpointRestMs: 1_000 },
-      { ...recordedSleeps().modules, now: () => now },
-    );
-    /** Makes `count` calls at once. `probes` of them go to the hung endpoint, time out there, and fail over. */
-    const burst = async (count: number, probes: number): Promise<void> => {
-      const expected = hung.requests.length + probes;
-      let pending = count;
-      for (let call = 0; call < count; call += 1) void client.get("k").then(() => (pending -= 1));
-      await eventually(() => expect([pending, hung.requests.length]).toEqual([probes, expected]));
-      await clock.advance(200);
-      await eventually(() => expect(pending).toBe(0));
-    };
-    await burst(1, 1);
-    // [time in ms, expected probes]. The endpoint is avoided for 1 s, then 2 s, then 4 s.
-    const probesAt = [
-      [1_000, 1],
-      [2_000, 0],
-      [3_000, 1],
-      [6_000, 0],
-    ] as const;
-    for (const [at, probes] of probesAt) {
-      now = at;
-      await burst(10, probes);
-    }
-    hasRecovered = true;
-    now = 7_000;
-    for (let call = 0; call < 10; call += 1) await client.get("k");
-    // The 3 calls that hung, and half of the last 10.
-    expect(hung.requests).toHaveLength(3 + 5);
-    await client.close();
-  });
-
   test.each(["clock-unsafe", "write-unavailable", "starting-or-draining"] as const)(
     "a call fails over without waiting after %s, and later calls skip that endpoint",
     async (code) => {
@@ -418,17 +379,19 @@ describe("retry budget and deadlines", () => {
     await client.close();
   });
 
-  test("the retry budget also refills over time, so a mostly idle client can still fail over", async () => {
-    await using failing = await FakeNode.open(unavailable);
-    await using node = await FakeNode.open(() => WRITTEN);
+  test("the retry budget also refills over time, so a mostly idle client can still retry", async () => {
+    let count = 0;
+    await using node = await FakeNode.open((seen) =>
+      count++ % 2 === 0 ? unavailable(seen) : WRITTEN,
+    );
     let now = 0;
     const client = new KvClient(
-      { endpoints: [failing.url, node.url], retryBurst: 2 },
+      { endpoints: [node.url], retryBurst: 2 },
       { ...recordedSleeps().modules, now: () => now },
     );
     for (; now < 40_000; now += 2_000) await client.put("k", "v");
-    // Every put succeeded, with more failovers than the initial budget of 2 allows.
-    expect(failing.requests.length).toBeGreaterThan(5);
+    // Every put succeeded, with more retries than the initial budget of 2 allows.
+    expect(node.requests).toHaveLength(2 * 20);
     await client.close();
   });
 

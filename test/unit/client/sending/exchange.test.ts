@@ -1,9 +1,11 @@
-// `exchange` sends one HTTP request through an undici pool, with a timeout. The pool here is a
+// `exchange` sends one HTTP request through a pool, with a timeout. The pool here is a
 // stub.
 import { stat } from "node:fs";
 import type { Dispatcher } from "undici";
 import { expect, test } from "vitest";
 import { exchange } from "../../../../src/client/endpoints/exchange.ts";
+import type { Connection } from "../../../../src/client/endpoints/connection.ts";
+import type { Borrower, Pool } from "../../../../src/client/endpoints/pool.ts";
 
 test("a response that arrives while the event loop is blocked is accepted even after the timeout", async () => {
   const controller = {} as Dispatcher.DispatchController;
@@ -17,7 +19,9 @@ test("a response that arrives while the event loop is blocked is accepted even a
     return true;
   };
   const request = { method: "GET", path: "/", headers: {}, body: undefined } as const;
-  const pool = { dispatch } as Dispatcher;
+  const acquire = (borrower: Borrower): void =>
+    borrower.use({ client: { dispatch } } as Connection);
+  const pool = { acquire, release: () => {} } as unknown as Pool;
   const response = exchange({ pool, headers: {} }, request, { timeoutMs: 20, signal: undefined });
   // Blocks the event loop for longer than the 20 ms timeout.
   const end = performance.now() + 100;

@@ -25,6 +25,7 @@ export class VirtualEndpoints {
   connects = 0;
   readonly #failures = new Map<number, string>();
   readonly #ports = new Map<MemorySocket, number>();
+  readonly #forgotten = new Map<MemorySocket, "hang" | "reset">();
   readonly #clients: KvClient[] = [];
 
   private constructor(serve: VirtualEndpoints["serve"]) {
@@ -68,6 +69,15 @@ export class VirtualEndpoints {
     this.#failures.delete(port);
   }
 
+  /** Like a NAT that has lost its table: it drops or resets whatever is sent on the existing connections. */
+  forgetConnections(reply: "hang" | "reset"): void {
+    for (const socket of this.#ports.keys()) this.#forgotten.set(socket, reply);
+  }
+
+  get openConnections(): number {
+    return [...this.#ports.keys()].filter(({ destroyed }) => !destroyed).length;
+  }
+
   /** Jumps from timer to timer until the promise settles. */
   async run<T>(promise: Promise<T>): Promise<T> {
     let isSettled = false;
@@ -94,7 +104,7 @@ export class VirtualEndpoints {
     const socket: MemorySocket = new MemorySocket((request) => {
       const arrival = { ...request, port, at: performance.now() };
       this.requests.push(arrival);
-      const reply = this.serve(arrival);
+      const reply = this.#forgotten.get(socket) ?? this.serve(arrival);
       if (reply === "hang") return;
       setTimeout(
         () => (reply === "reset" ? socket.fail("ECONNRESET") : socket.respond(reply)),
