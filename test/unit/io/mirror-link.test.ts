@@ -1,9 +1,11 @@
 // The HTTP client with which a mirror contacts the nodes of the other cluster.
+import dns from "node:dns";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
-import type { AddressInfo } from "node:net";
+import { createServer as createTcpServer, type AddressInfo, type Socket } from "node:net";
 import { join } from "node:path";
+import tls from "node:tls";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { Config } from "../../../src/core/config/config.ts";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
@@ -241,4 +243,54 @@ test("--mirror-proxy env refuses a missing or invalid proxy URL, without quoting
       /^HTTPS_PROXY: '(\w+:..)?\*\*\*@proxy:1' is not a proxy URL/,
     );
   }
+});
+
+test.each(["drops", "resets"])(
+  "a request succeeds although a NAT %s all idle connections",
+  async (fault) => {
+    const forgotten = new Set<unknown>();
+    const { request, fire } = await open();
+    const { url, requests } = await peer((response) => {
+      if (!forgotten.has(response.socket)) ok(response);
+      else if (fault === "drops") fire(TIMEOUT_MS);
+      else response.socket?.resetAndDestroy();
+    });
+    await Promise.all([request([url]), request([url]), request([url])]);
+    for (const { socket } of requests) forgotten.add(socket);
+    expect(await request([url])).toBe("ok");
+    expect(requests).toHaveLength(3 + 2);
+  },
+);
+
+test("a timeout ends a pending connect", async () => {
+  const server = createTcpServer();
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => void server.close());
+  const connect = vi.spyOn(tls, "connect");
+  onTestFinished(() => connect.mockRestore());
+  const { request, fire } = await open();
+  const failed = request([`https://127.0.0.1:${(server.address() as AddressInfo).port}`]);
+  const [socket] = (await once(server, "connection")) as [Socket];
+  onTestFinished(() => void socket.destroy());
+  fire(TIMEOUT_MS);
+  expect(await failed).toContain("no response within");
+  expect(connect.mock.results[0]?.value).toHaveProperty("destroyed", true);
+});
+
+test("a look-up that outlasts its request is named, and serves the next one", async () => {
+  const lookup = vi.spyOn(dns, "lookup");
+  onTestFinished(() => lookup.mockRestore());
+  const url = (await peer(ok)).url.replace("127.0.0.1", "site.test");
+  lookup.mockClear().mockImplementation(() => {});
+  const { request, fire, timers } = await open();
+  const failed = request([url]);
+  await until(() => lookup.mock.calls.length > 0);
+  fire(TIMEOUT_MS);
+  expect(await failed).toContain("the DNS look-up of site.test has not finished");
+  const done = lookup.mock.lastCall?.at(-1) as unknown as (error: null, all: object[]) => void;
+  done(null, [{ address: "127.0.0.1", family: 4 }]);
+  const next = request([url]);
+  await until(() => timers.has(500));
+  fire(500);
+  expect(await next).toBe("ok");
 });

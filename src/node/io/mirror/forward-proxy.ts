@@ -1,6 +1,7 @@
 import { isIPv6 } from "node:net";
 import { Client, EnvHttpProxyAgent, type buildConnector, type Dispatcher } from "undici";
 import { KvError } from "../../../core/errors.ts";
+import type { Lookup } from "../../../core/host-lookups.ts";
 import { redactUrl } from "../../../core/redact-url.ts";
 import { proxyFailureCause, proxyRefusalCause } from "./failure-causes.ts";
 
@@ -68,13 +69,19 @@ export class SiteConnection {
   /** Whether the latest attempt to connect has succeeded. */
   hasConnected: boolean = false;
   isDestroyed: boolean = false;
+  /** Its socket has closed. It must not reconnect, because each socket leaves a listener on the abort signal. */
+  isSpent: boolean = false;
   /**
    * The current undici client for the other site. `destroy` must reach it directly, because undici's agent does not
    * pass on the reason, and loses track of a client that reconnects.
    */
   #client: Client | undefined;
+  /** Destroying an undici client does not end its pending connect. */
+  readonly #destroyed = new AbortController();
 
-  constructor(url: string, tls: PeerTls, settings: ProxySettings | undefined) {
+  constructor(url: string, peerTls: PeerTls, settings: ProxySettings | undefined, lookup: Lookup) {
+    const socket = { lookup, signal: this.#destroyed.signal };
+    const tls = { ...peerTls, ...socket };
     this.dispatcher =
       settings === undefined
         ? this.#peerClient(url, { connect: tls })
@@ -82,6 +89,7 @@ export class SiteConnection {
             ...settings,
             connect: tls,
             requestTls: tls,
+            proxyTls: socket,
             // The agent calls `factory` for a client of the other site, and `clientFactory` for one of the proxy.
             factory: (origin, options) => this.#peerClient(origin, options),
             clientFactory: (proxy, options) =>
@@ -93,12 +101,14 @@ export class SiteConnection {
     this.isDestroyed = true;
     void this.#client?.destroy(reason);
     void this.dispatcher.destroy(reason);
+    this.#destroyed.abort();
   }
 
   #peerClient(origin: string | URL, options: Client.Options): Client {
     this.hasConnected = false;
     this.#client = new Client(origin, options)
       .on("connect", () => (this.hasConnected = true))
+      .on("disconnect", () => (this.isSpent = true))
       .on("connectionError", () => (this.hasConnected = false));
     return this.#client;
   }

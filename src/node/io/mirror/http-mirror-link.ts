@@ -1,7 +1,9 @@
+import dns from "node:dns";
 import { tokenFor } from "../../../core/access/mirror-tokens.ts";
 import type { Config } from "../../../core/config/config.ts";
 import { concatBytes } from "../../../core/encoding/bytes.ts";
 import { KvError } from "../../../core/errors.ts";
+import { HostLookups, unresolvedText } from "../../../core/host-lookups.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import { tlsFailureOf } from "../../../core/tls-failure.ts";
 import type { Timer } from "../../../ports/clock.ts";
@@ -35,6 +37,8 @@ const PREFERRED_URLS_MAX = 1_024;
 const ERROR_BYTES_MAX = 64 * 1024;
 /** Ends a response that trickles. The largest one takes this long at 1 Mbit/s. */
 const RESPONSE_MS_MAX = 600_000;
+/** After this long, a new connection uses the host's previous addresses. */
+const LOOKUP_PATIENCE_MS = 500;
 const STOPPING = "this node is stopping";
 
 type LinkOptions = MirrorFiles & Partial<Pick<Config, "mirrorProxy">>;
@@ -62,6 +66,8 @@ interface Attempt {
   readonly body: Uint8Array;
   readonly token: string | undefined;
   readonly timeoutMs: number;
+  /** Called if a reused connection gets no response. */
+  readonly onStale: () => void;
 }
 
 /**
@@ -74,6 +80,7 @@ export class HttpMirrorLink implements MirrorLink {
   readonly #watched: WatchedFiles<MirrorCredentials> | undefined;
   readonly #proxies: ProxySettings | undefined;
   readonly #preferredUrls = new Map<BucketName, string>();
+  readonly #lookups: HostLookups;
   readonly #busy = new Set<Connection>();
   /** The least recently used comes first. */
   readonly #idle: Connection[] = [];
@@ -82,6 +89,10 @@ export class HttpMirrorLink implements MirrorLink {
 
   private constructor(options: LinkOptions, credentials: MirrorCredentials, modules: LinkModules) {
     this.#modules = modules;
+    this.#lookups = new HostLookups({
+      resolve: (name, settings, done) => dns.lookup(name, settings, done),
+      after: (ms, action) => modules.clock.after(ms, action),
+    });
     this.#proxies = options.mirrorProxy === "env" ? proxySettings(modules.env ?? {}) : undefined;
     this.#credentials = credentials;
     const renew = (renewed: MirrorCredentials): void => void (this.#credentials = renewed);
@@ -108,7 +119,8 @@ export class HttpMirrorLink implements MirrorLink {
 
   /**
    * Tries the URLs in turn. Even a refusal leads to the next one, because the other site's nodes may differ in their
-   * user accounts and their release.
+   * user accounts and their release. A URL whose reused connection was dead gets a second try after the others, which
+   * is safe because the requests only read.
    *
    * @param timeoutMs how long each URL may stay silent
    * @throws KvError `mirror-peer-failed`, with the cause for each URL
@@ -120,19 +132,25 @@ export class HttpMirrorLink implements MirrorLink {
   ): Promise<Uint8Array> {
     // Start at the first URL if none is preferred, or the preferred one is no longer listed.
     const first = Math.max(0, urls.indexOf(this.#preferredUrls.get(bucket) ?? ""));
-    const urlsByCause = new Map<string, readonly string[]>();
-    for (const url of [...urls.slice(first), ...urls.slice(0, first)]) {
+    const causeByUrl = new Map<string, string>();
+    const order = [...urls.slice(first), ...urls.slice(0, first)];
+    for (const url of order) {
+      const onStale = (): void => {
+        if (order.length === urls.length) order.push(url);
+      };
       const token = tokenFor(this.#credentials.tokens, url, bucket);
       try {
-        const response = await this.#attempt(url, { bucket, body, token, timeoutMs });
+        const response = await this.#attempt(url, { bucket, body, token, timeoutMs, onStale });
         if (this.#preferredUrls.size >= PREFERRED_URLS_MAX) this.#preferredUrls.clear();
         this.#preferredUrls.set(bucket, url);
         return response;
       } catch (error) {
-        const cause = printableCause(error, token);
-        urlsByCause.set(cause, [...(urlsByCause.get(cause) ?? []), url]);
+        causeByUrl.set(url, printableCause(error, token));
       }
     }
+    const urlsByCause = new Map<string, readonly string[]>();
+    for (const [url, cause] of causeByUrl)
+      urlsByCause.set(cause, [...(urlsByCause.get(cause) ?? []), url]);
     const causes = [...urlsByCause].map(([cause, failed]) => `${failed.join(", ")}: ${cause}`);
     throw new KvError("mirror-peer-failed", causes.join("; "));
   }
@@ -141,19 +159,28 @@ export class HttpMirrorLink implements MirrorLink {
     if (this.#isClosed) throw new Error(STOPPING);
     const connection = this.#acquire(url);
     const { client } = connection;
+    let mayBeStale = client.hasConnected;
     const abortAfter = (ms: number, cause: string): Timer =>
       this.#modules.clock.after(ms, () => {
         const route = client.proxy === undefined ? "" : ` through the proxy ${client.proxy}`;
-        client.destroy(new Error(`${cause} ${ms} ms${route}`));
+        const { hostname } = new URL(client.proxy ?? url);
+        const why = this.#lookups.isUnresolved(hostname) ? `: ${unresolvedText(hostname)}` : "";
+        client.destroy(new Error(`${cause} ${ms} ms${route}${why}`));
       });
     const deadline = abortAfter(RESPONSE_MS_MAX, "the response took more than");
     let silence = abortAfter(attempt.timeoutMs, "no response within");
     try {
       return await post(connection, attempt, () => {
+        mayBeStale = false;
         silence.cancel();
         silence = abortAfter(attempt.timeoutMs, "the response stalled for");
       });
     } catch (error) {
+      if (mayBeStale) {
+        // A NAT or firewall that has forgotten one connection has probably forgotten the others too.
+        for (const idle of this.#idle.splice(0)) idle.client.destroy();
+        attempt.onStale();
+      }
       throw this.#withProxyAdvice(error, connection);
     } finally {
       silence.cancel();
@@ -176,14 +203,19 @@ export class HttpMirrorLink implements MirrorLink {
     const { cert, key } = this.#modules.certificates?.credentials ?? {};
     // A connection from before a change of the CA or the certificate is not reused.
     const at = this.#idle.findLastIndex(
-      (idle) => idle.url === url && idle.ca === ca && idle.cert === cert,
+      (idle) => idle.url === url && idle.ca === ca && idle.cert === cert && !idle.client.isSpent,
     );
     const reused = at < 0 ? undefined : this.#idle.splice(at, 1)[0];
     const connection = reused ?? {
       url,
       ca,
       cert,
-      client: new SiteConnection(url, { ca, cert, key }, this.#proxies),
+      client: new SiteConnection(
+        url,
+        { ca, cert, key },
+        this.#proxies,
+        this.#lookups.lookup(LOOKUP_PATIENCE_MS),
+      ),
     };
     this.#busy.add(connection);
     return connection;
@@ -191,7 +223,9 @@ export class HttpMirrorLink implements MirrorLink {
 
   #release(connection: Connection): void {
     this.#busy.delete(connection);
-    if (!connection.client.isDestroyed) this.#idle.push(connection);
+    const { client } = connection;
+    if (client.hasConnected && !client.isDestroyed) this.#idle.push(connection);
+    else client.destroy();
     if (this.#idle.length > IDLE_CONNECTIONS_MAX) this.#idle.shift()?.client.destroy();
   }
 }
