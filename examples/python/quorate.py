@@ -20,7 +20,7 @@ import time
 import uuid
 from collections import deque
 from collections.abc import Sequence
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, field
 from email.utils import mktime_tz, parsedate_tz
 from http.client import HTTPConnection, HTTPException, HTTPMessage, HTTPResponse, HTTPSConnection
@@ -30,6 +30,7 @@ from urllib.parse import SplitResult, quote, urlencode, urlsplit
 _TIMEOUT_MAX = 300  # Nodes remember a write id for 10 minutes.
 _WAIT_MAX = 10  # One long poll. A hung node goes unnoticed for this long.
 _FAILOVER_TIME = 3  # Enough for a lock's request to get past one hung node.
+_LOOKUP_PATIENCE = 0.1  # After this long, a connection uses the host's previous addresses.
 _COUNTERS_MAX = 1024
 _BINARY, _JSON = "application/octet-stream", {"Content-Type": "application/json"}
 _RENEW_AT, _LOST_AT = 1 / 3, 0.8  # Fractions of a lock's TTL.
@@ -112,6 +113,7 @@ class Client:
         self._timeout = timeout
         self._tls = tls or (ssl.create_default_context() if "https" in schemes else None)
         self._headers = {"Authorization": f"Bearer {token.strip()}"} if token else {}
+        self._hosts = {endpoint: _Host(endpoint) for endpoint in self._endpoints}
         self._preferred = 0
         self._counter_etags: dict[str, str] = {}
 
@@ -187,6 +189,11 @@ class Client:
         self, endpoint: SplitResult, request: _Request, deadline: float
     ) -> _Response | dict[str, Any]:
         """Sends the request once. Returns the successful response, or a problem document."""
+        # A look-up can be slow for all endpoints, so it counts towards the call, not the attempt.
+        try:
+            addresses = self._hosts[endpoint].addresses(deadline)
+        except OSError as error:
+            return _problem("unreachable", f"{endpoint.netloc}: {error}")
         sent_at = _Instant()
         wait = max(0, request.wait_until - sent_at.monotonic)
         limit = request.attempt_timeout or self._timeout / min(len(self._endpoints) + 1, 4)
@@ -204,13 +211,16 @@ class Client:
         # On a new connection, a failure to connect proves that nothing was sent.
         connect_timeout = max(0.001, min(limit, budget))
         connection = (
-            HTTPSConnection(endpoint.netloc, timeout=connect_timeout, context=self._tls)
+            HTTPSConnection(endpoint.netloc, context=self._tls)
             if endpoint.scheme == "https"
-            else HTTPConnection(endpoint.netloc, timeout=connect_timeout)
+            else HTTPConnection(endpoint.netloc)
         )
         with closing(connection):
             try:
-                connection.connect()
+                connection.sock = _connect(addresses, connect_timeout)
+                if self._tls and endpoint.scheme == "https":
+                    name = endpoint.hostname
+                    connection.sock = self._tls.wrap_socket(connection.sock, server_hostname=name)
             except ssl.SSLCertVerificationError as error:
                 return _problem("certificate-untrusted", f"{endpoint.netloc}: {error}")
             except OSError as error:
@@ -636,6 +646,44 @@ class _Instant:
         return _Instant(self.monotonic + seconds, self.wall + seconds)
 
 
+class _Host:
+    """Looks a name up in a thread, because that takes 5 s while the first DNS server is silent."""
+
+    def __init__(self, endpoint: SplitResult) -> None:
+        self._name = endpoint.hostname
+        self._port = endpoint.port or (443 if endpoint.scheme == "https" else 80)
+        self._addresses: list[Any] = []
+        self._error: Exception | None = None
+        self._lookup: threading.Thread | None = None
+        self._started_at = 0.0
+
+    def addresses(self, deadline: float) -> list[Any]:
+        """Returns the previous addresses if the look-up is slow, or fails temporarily."""
+        lookup = self._lookup
+        if lookup is None or not lookup.is_alive():
+            lookup = threading.Thread(target=self._resolve, daemon=True)
+            try:
+                lookup.start()
+            except RuntimeError:  # Python 3.12 starts no thread in an atexit handler.
+                self._resolve()
+            self._lookup, self._started_at = lookup, time.monotonic()
+        if lookup.is_alive():
+            until = self._started_at + _LOOKUP_PATIENCE if self._addresses else deadline
+            lookup.join(min(until, deadline) - time.monotonic())
+        if addresses := self._addresses:
+            return addresses
+        slow = "the DNS look-up has not finished; check that every DNS server responds"
+        raise OSError(str(self._error or slow))
+
+    def _resolve(self) -> None:
+        try:
+            self._addresses = socket.getaddrinfo(self._name, self._port, 0, socket.SOCK_STREAM)
+        except (OSError, UnicodeError) as error:
+            self._error = error
+            if getattr(error, "errno", None) != socket.EAI_AGAIN:
+                self._addresses = []
+
+
 class _DeadlineSocket(io.RawIOBase):
     """Limits a whole exchange. A socket's own timeout restarts with every byte received."""
 
@@ -664,6 +712,23 @@ class _DeadlineSocket(io.RawIOBase):
             raise TimeoutError("timed out")
         self._raw.settimeout(remaining)
         return self._raw
+
+
+def _connect(addresses: list[Any], timeout: float) -> socket.socket:
+    """Tries the results of getaddrinfo() in turn."""
+    (family, kind, protocol, _, address), *others = addresses
+    try:
+        with ExitStack() as on_error:
+            raw = on_error.enter_context(socket.socket(family, kind, protocol))
+            raw.settimeout(timeout)
+            raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            raw.connect(address)
+            on_error.pop_all()
+            return raw
+    except OSError:
+        if not others:
+            raise
+    return _connect(others, timeout)
 
 
 def _write(

@@ -41,6 +41,21 @@ def test_values() -> None:
         Client(URLS, timeout=HANG).bucket("missing").get("a")
 
 
+def test_silent_dns() -> None:
+    """uses a host's previous addresses while DNS is silent, and names DNS if it has none"""
+    known = Client(URLS[0], timeout=HANG).bucket("app")
+    known.put("dns", "v")
+    with patch("socket.getaddrinfo", side_effect=lambda *_, **__: threading.Event().wait()):
+        for _ in range(3):
+            assert known.get("dns") is not None
+        try:
+            Client(URLS[0], timeout=0.2).bucket("app").get("dns")
+        except QuorateError as error:
+            assert "DNS look-up" in str(error)
+        else:
+            raise AssertionError("no error")
+
+
 def test_credentials_in_endpoint() -> None:
     """refuses an endpoint with a password, and does not quote it"""
     for password in ("s3cret", "s3cret,x", "s3cret/@#", "[s3cret]"):
