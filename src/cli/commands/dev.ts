@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { InvalidArgumentError } from "commander";
+import { InvalidArgumentError, Option } from "commander";
 import { variableOf } from "../../core/config/config.ts";
 import { parseWorkers, WORKERS_MAX } from "../../core/config/workers.ts";
 import { PEER_PORT_OFFSET } from "../dev/dev-node.ts";
@@ -10,11 +10,13 @@ import {
   type DevSite,
   type SiteOptions,
 } from "../dev/dev-site.ts";
+import { PROXY_PORT_OFFSET } from "../dev/proxy-plan.ts";
 import { report, siteDown, twoSitesWelcome, welcome } from "../dev/texts.ts";
-import { EXIT } from "../exit-code.ts";
+import { CliError, EXIT } from "../exit-code.ts";
 import { wholeNumber } from "../key-options.ts";
 import type { Output } from "../output/output.ts";
 import type { KvCommand } from "../kv-command.ts";
+import { GENERATORS } from "../proxy/programs.ts";
 import type { Shell } from "../shell.ts";
 
 /** Fewer than the distance between the two port ranges, and about as many as one machine can run. */
@@ -63,10 +65,21 @@ export function addDev(program: KvCommand, shell: Shell): void {
       "directory of the cluster: data, logs (n1.log), process ids (n1.pid)",
       "./data",
     )
-    .option("--verbose", "print the nodes' logs instead of keeping them in files")
+    .addOption(
+      new Option("--proxy <PROXY>", "also run this installed proxy in front of the nodes").choices(
+        Object.keys(GENERATORS),
+      ),
+    )
+    .option(
+      "--proxy-port <PORT>",
+      `port of the proxy (default: ${PROXY_PORT_OFFSET} above --port, so 8080)`,
+      wholeNumber,
+    )
+    .option("--verbose", "print the logs instead of keeping them in files")
     .examples(
       "kv dev",
       "kv dev --nodes 5 --port 9000 --data /tmp/five",
+      "kv dev --proxy nginx                       # one address for all nodes: http://127.0.0.1:8080",
       "kv dev --coordinators 2",
       "kv dev --sites 2                           # prints the commands that mirror a bucket",
       "KV_LOG_LEVEL=debug kv dev --verbose",
@@ -77,10 +90,14 @@ export function addDev(program: KvCommand, shell: Shell): void {
 }
 
 async function runSites(flags: DevFlags, output: Output, shell: Shell): Promise<number> {
+  if (flags.proxyPort !== undefined && flags.proxy === undefined) {
+    throw new CliError(EXIT.usage, "--proxy-port needs --proxy nginx or --proxy haproxy");
+  }
   const sites: DevSite[] = [];
   try {
     for (const options of siteOptions(flags)) sites.push(await startSite(options, output, shell));
     for (const { cluster } of sites) await cluster.ready(shell.signal);
+    for (const { proxy } of sites) await proxy?.start(shell.signal);
     // Start watching before the greeting: its reader may send a control request immediately.
     const [code] = await Promise.all([watch(sites, output, shell), greet(sites, output, shell)]);
     return code;
@@ -95,9 +112,11 @@ async function runSites(flags: DevFlags, output: Output, shell: Shell): Promise<
 function siteOptions(flags: DevFlags): readonly SiteOptions[] {
   if (flags.sites === 1) return [flags];
   const port = flags.port === 0 ? 0 : flags.port + SITE_PORT_OFFSET;
+  const proxy =
+    flags.proxyPort === undefined ? {} : { proxyPort: flags.proxyPort + SITE_PORT_OFFSET };
   return [
     { ...flags, name: "a", data: join(flags.data, "a") },
-    { ...flags, name: "b", data: join(flags.data, "b"), port },
+    { ...flags, name: "b", data: join(flags.data, "b"), port, ...proxy },
   ];
 }
 
@@ -139,14 +158,22 @@ async function greet(
 }
 
 /** `-o json`: for a script that waits until the cluster is ready. Its JSON form is stable. */
-function siteJson({ cluster: { nodes }, identity: { clusterId }, directory }: DevSite): object {
+function siteJson({
+  cluster: { nodes },
+  identity: { clusterId },
+  directory,
+  proxy,
+}: DevSite): object {
   const rows = nodes.map(({ process: { pid }, about: { id, url, configFile } }) => ({
     id,
     url,
     pid,
     configFile,
   }));
-  return { clusterId, data: directory.path, nodes: rows };
+  const site = { clusterId, data: directory.path, nodes: rows };
+  if (proxy === undefined) return site;
+  const { name, url, configFile } = proxy.about;
+  return { ...site, proxy: { name, url, pid: proxy.pid, configFile } };
 }
 
 /** Reports node events. Returns on a signal, or when no node is left. */
@@ -164,7 +191,8 @@ async function watch(sites: readonly DevSite[], output: Output, shell: Shell): P
     await site.close();
     if (name !== undefined && !signal.aborted) await output.warn(siteDown(site, mainFile));
   });
-  await Promise.race([interrupted, Promise.all(ends)]);
+  const proxyEnds = sites.map(async ({ proxy }) => proxy?.watch((text) => output.warn(text)));
+  await Promise.race([interrupted, Promise.all([...ends, ...proxyEnds])]);
   if (signal.aborted) return EXIT.ok;
   await output.warn("no node is left");
   return EXIT.internal;

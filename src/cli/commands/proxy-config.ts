@@ -17,7 +17,6 @@ import {
   UPSTREAM_NAME_DEFAULT,
   type ProxyFlags,
 } from "../proxy/flags.ts";
-import { haproxyConfig } from "../proxy/haproxy.ts";
 import {
   isOldNginx,
   nameWarnings,
@@ -26,12 +25,11 @@ import {
   readHostsFile,
   withHostsEntries,
 } from "../proxy/host-names.ts";
-import { nginxConfig } from "../proxy/nginx.ts";
+import { GENERATORS } from "../proxy/programs.ts";
 import type { ProxiedNode, ProxyName, ProxySettings } from "../proxy/settings.ts";
 import { endpointsOf } from "../settings/global-flags.ts";
 import type { Shell } from "../shell.ts";
 
-const GENERATORS = { nginx: nginxConfig, haproxy: haproxyConfig } as const;
 const DISCOVERY_TIMEOUT_MS = 5_000;
 
 export function addProxyConfig(program: KvCommand, shell: Shell): void {

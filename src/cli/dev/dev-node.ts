@@ -7,7 +7,7 @@ import { commandOf } from "./process-command.ts";
 
 /** The distance from a node's client port to its peer port. */
 export const PEER_PORT_OFFSET = 100;
-const HOST = "127.0.0.1";
+export const HOST = "127.0.0.1";
 
 /** One node of a `kv dev` cluster: where it listens and which files are its own. */
 export interface DevNode {

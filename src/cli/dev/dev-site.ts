@@ -1,13 +1,16 @@
 import { KvError } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { Output } from "../output/output.ts";
+import type { ProxyName } from "../proxy/settings.ts";
 import type { Shell } from "../shell.ts";
 import { busyAddresses } from "./busy-addresses.ts";
 import { DevCluster } from "./dev-cluster.ts";
 import { DevDirectory, type DevIdentity } from "./dev-directory.ts";
-import { PEER_PORT_OFFSET, planNodes, writeConfigs, type DevNode } from "./dev-node.ts";
+import { HOST, PEER_PORT_OFFSET, planNodes, writeConfigs, type DevNode } from "./dev-node.ts";
+import { DevProxy } from "./dev-proxy.ts";
 import { DevLock } from "./lock.ts";
 import { addressesOf, refuseOccupied } from "./occupied.ts";
+import { planProxy, PROXY_PORT_OFFSET } from "./proxy-plan.ts";
 
 export const PORT_MAX = 65_535;
 /** The second site's ports follow the first site's client and peer ranges. */
@@ -24,6 +27,8 @@ export interface SiteOptions {
   /** 0: any free ports. */
   readonly port: number;
   readonly data: string;
+  readonly proxy?: ProxyName;
+  readonly proxyPort?: number;
   readonly verbose?: boolean;
 }
 
@@ -33,7 +38,9 @@ export interface DevSite {
   readonly directory: DevDirectory;
   readonly identity: DevIdentity;
   readonly cluster: DevCluster;
-  /** Stops the nodes and releases the directory. @returns the ids of the nodes that had to be killed */
+  /** Start it once the nodes are ready, or it would mark them as down. */
+  readonly proxy: DevProxy | undefined;
+  /** Stops the proxy and the nodes, and releases the directory. @returns the ids of the nodes that had to be killed */
   close(): Promise<readonly string[]>;
 }
 
@@ -41,7 +48,7 @@ export interface DevSite {
 export async function startSite(
   options: SiteOptions,
   output: Output,
-  { mainFile, signal }: Shell,
+  { env, mainFile, signal }: Shell,
 ): Promise<DevSite> {
   const { coordinators, name, verbose = false, workers } = options;
   const directory = new DevDirectory(options.data);
@@ -54,15 +61,27 @@ export async function startSite(
     const what = name === undefined ? `${port} is too high` : `is too high for site ${name}`;
     throw new CliError(EXIT.usage, `--port ${what}: the peer ports would exceed ${PORT_MAX}`);
   }
+  const proxyPort = options.proxyPort ?? port + PROXY_PORT_OFFSET;
+  if (options.proxy !== undefined && proxyPort > PORT_MAX) {
+    throw new CliError(
+      EXIT.usage,
+      `the proxy's port would be ${proxyPort}: give a lower --proxy-port`,
+    );
+  }
   const planned = plan(port);
   const lock = await DevLock.acquire(directory.lockFile, planned.map(({ url }) => url).join(", "));
   try {
     await refuseOccupied(planned, { output, signal });
+    const proxyOptions = { port: proxyPort, directory: directory.path, verbose };
+    const proxy =
+      options.proxy &&
+      new DevProxy(await planProxy({ name: options.proxy, ...proxyOptions }, planned, env));
     const identity = await directory.identity(nodes);
     await writeConfigs(planned, directory, identity);
     const cluster = await DevCluster.start(planned, { mainFile, verbose });
     const stop: DevSite["close"] = async () => {
       try {
+        await proxy?.stop();
         return await cluster.stop();
       } finally {
         await lock.release();
@@ -71,7 +90,7 @@ export async function startSite(
     // Only once: by a second call, another `kv dev` may hold the lock.
     let closed: Promise<readonly string[]> | undefined;
     const close: DevSite["close"] = () => (closed ??= stop());
-    return { options: { ...options, port }, directory, identity, cluster, close };
+    return { options: { ...options, port }, directory, identity, cluster, proxy, close };
   } catch (error) {
     await lock.release();
     throw error;
@@ -87,8 +106,9 @@ async function freePort(
   // Site a does not listen yet when site b chooses.
   const lowest = site === "b" ? first + perSite : first;
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
-    const port = lowest + Math.floor(Math.random() * (perSite - SITE_PORT_OFFSET));
-    if ((await busyAddresses(addressesOf(plan(port)))).length === 0) return port;
+    const port = lowest + Math.floor(Math.random() * (perSite - PROXY_PORT_OFFSET));
+    const addresses = [...addressesOf(plan(port)), { host: HOST, port: port + PROXY_PORT_OFFSET }];
+    if ((await busyAddresses(addresses)).length === 0) return port;
   }
   throw new KvError(
     "address-in-use",

@@ -9,7 +9,7 @@ import type { FromNode, ToNode } from "./messages.ts";
 
 const LAST_LINES = 5;
 
-/** How a node's process ended, in words. */
+/** How a process ended, in words. */
 export type Ending = string;
 
 export interface NodeProcessOptions {
@@ -118,11 +118,15 @@ export class NodeProcess {
   }
 
   /** The last log lines of this run. */
-  async lastLines(): Promise<readonly string[]> {
-    const log = await readFile(this.about.logFile).catch(() => Buffer.alloc(0));
-    const lines = log.subarray(this.#logBegin).toString("utf8").trimEnd().split("\n");
-    return lines.slice(-LAST_LINES).filter((line) => line !== "");
+  lastLines(): Promise<readonly string[]> {
+    return lastLinesOf(this.about.logFile, this.#logBegin);
   }
+}
+
+export async function lastLinesOf(logFile: string, fromByte: number): Promise<readonly string[]> {
+  const log = await readFile(logFile).catch(() => Buffer.alloc(0));
+  const lines = log.subarray(fromByte).toString("utf8").trimEnd().split("\n");
+  return lines.slice(-LAST_LINES).filter((line) => line !== "");
 }
 
 /** Options that each node's own file sets. */
@@ -158,7 +162,7 @@ function environment({ member }: DevNode): Record<string, string | undefined> {
   return Object.fromEntries(kept);
 }
 
-function endingOf(child: ChildProcess): Promise<Ending> {
+export function endingOf(child: ChildProcess): Promise<Ending> {
   return new Promise((resolve) => {
     child.once("error", (error) => resolve(`could not be started: ${error.message}`));
     child.once("exit", (code, signal) =>

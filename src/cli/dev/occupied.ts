@@ -43,8 +43,12 @@ export async function refuseOccupied(
 }
 
 /** Addresses of the nodes on which they could not listen now, and why; undefined: all are free. */
-export async function occupiedOf(nodes: readonly DevNode[]): Promise<string | undefined> {
-  const busy = await busyAddresses(addressesOf(nodes));
+export function occupiedOf(nodes: readonly DevNode[]): Promise<string | undefined> {
+  return whyBusy(addressesOf(nodes));
+}
+
+export async function whyBusy(addresses: readonly Address[]): Promise<string | undefined> {
+  const busy = await busyAddresses(addresses);
   const [first] = busy;
   if (first === undefined) return undefined;
   const error = await listenError(first);

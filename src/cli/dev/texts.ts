@@ -11,6 +11,7 @@ import type { DevSite } from "./dev-site.ts";
 interface Welcome {
   readonly identity: DevIdentity;
   readonly directory: DevDirectory;
+  readonly proxy?: DevSite["proxy"];
   /** Whether the nodes serve the console. */
   readonly hasConsole: boolean;
   readonly mainFile: string;
@@ -19,7 +20,7 @@ interface Welcome {
 /** What `kv dev` prints when all nodes are ready. */
 export function welcome(
   { nodes }: Pick<DevCluster, "nodes">,
-  { identity, directory, hasConsole, mainFile }: Welcome,
+  { identity, directory, proxy, hasConsole, mainFile }: Welcome,
 ): string {
   const all = nodes.map(({ about }) => about);
   const [first] = all;
@@ -31,10 +32,10 @@ export function welcome(
       ? [`Open ${first.url}/ in a browser: store keys, kill nodes, and see what happens.`, ""]
       : []),
     `Cluster ${identity.clusterId} is ready, its data is in ${directory.path}`,
-    ...nodeLines(nodes),
+    ...processLines(nodes, proxy),
     "",
     "Try it from another terminal:",
-    `  curl -X PUT -H 'Content-Type: text/plain' --data-binary 'hello' ${first.url}${key}`,
+    `  curl -X PUT -H 'Content-Type: text/plain' --data-binary 'hello' ${proxy?.about.url ?? first.url}${key}`,
     `  curl -w '\\n' ${first.url}${key}`,
     `  curl -w '\\n' ${last.url}${key}`,
     `  ${launcher(mainFile)} status -e ${all.map(({ url }) => url).join(",")}`,
@@ -56,9 +57,9 @@ export function twoSitesWelcome(
   const urls = ({ cluster }: DevSite): string =>
     cluster.nodes.map(({ about }) => about.url).join(",");
   return [
-    ...[a, b].flatMap(({ cluster, directory, options }) => [
+    ...[a, b].flatMap(({ cluster, directory, options, proxy }) => [
       `Site ${options.name} is ready, its data is in ${directory.path}`,
-      ...nodeLines(cluster.nodes),
+      ...processLines(cluster.nodes, proxy),
     ]),
     ...(hasConsole ? ["Open any of these URLs in a browser for the console of its site."] : []),
     "",
@@ -81,14 +82,23 @@ export function siteDown(site: DevSite, mainFile: string): string {
   return `site ${site.options.name} is down\n  start it again from another terminal: ${devCommand(site, mainFile)}`;
 }
 
-function nodeLines(nodes: DevCluster["nodes"]): readonly string[] {
-  return nodes.map(({ about, process: { pid } }) => `  ${about.id}  ${about.url}  process ${pid}`);
+function processLines(nodes: DevCluster["nodes"], proxy: DevSite["proxy"]): readonly string[] {
+  return [
+    ...nodes.map(({ about, process: { pid } }) => `  ${about.id}  ${about.url}  process ${pid}`),
+    ...(proxy
+      ? [`  ${proxy.about.name} is in front of them: ${proxy.about.url}  process ${proxy.pid}`]
+      : []),
+  ];
 }
 
 function devCommand(site: DevSite, mainFile: string): string {
-  const { coordinators, port } = site.options;
-  const command = `${launcher(mainFile)} dev --data ${typedDirectory(site)} --port ${port}`;
-  return coordinators === 0 ? command : `${command} --coordinators ${coordinators}`;
+  const { coordinators, port, proxy, proxyPort } = site.options;
+  return [
+    `${launcher(mainFile)} dev --data ${typedDirectory(site)} --port ${port}`,
+    ...(coordinators === 0 ? [] : [`--coordinators ${coordinators}`]),
+    ...(proxy === undefined ? [] : [`--proxy ${proxy}`]),
+    ...(proxyPort === undefined ? [] : [`--proxy-port ${proxyPort}`]),
+  ].join(" ");
 }
 
 function typedDirectory({ directory }: DevSite): string {

@@ -45,16 +45,26 @@ export function settingsOf(
       "--nginx-version is for nginx: one file suits every HAProxy from 2.6",
     );
   }
-  // Never below the defaults, on which the client's timeout and the heartbeat of a stream rely.
-  const timeoutMs = (name: "requestTimeoutMs" | "requestTimeoutMaxMs"): number =>
-    Math.max(flags[name] ?? 0, OPTIONS[name].default ?? 0);
   return {
     listen: flags.listen,
     resolvers: flags.resolver === undefined ? undefined : parseResolvers(flags.resolver),
-    readTimeoutMs: timeoutMs("requestTimeoutMs") + 500,
-    longReadTimeoutMs: timeoutMs("requestTimeoutMaxMs") + 1_000,
+    ...timeoutsOf(flags),
     certificate: certificateOf("tls", flags),
     upstreamTls: upstreamTlsOf(flags, endpoints),
+  };
+}
+
+type NodeTimeouts = Pick<ProxyFlags, "requestTimeoutMs" | "requestTimeoutMaxMs">;
+
+export function timeoutsOf(
+  nodes: NodeTimeouts,
+): Pick<ProxySettings, "readTimeoutMs" | "longReadTimeoutMs"> {
+  // Never below the defaults, on which the client's timeout and the heartbeat of a stream rely.
+  const timeoutMs = (name: keyof NodeTimeouts): number =>
+    Math.max(nodes[name] ?? 0, OPTIONS[name].default ?? 0);
+  return {
+    readTimeoutMs: timeoutMs("requestTimeoutMs") + 500,
+    longReadTimeoutMs: timeoutMs("requestTimeoutMaxMs") + 1_000,
   };
 }
 

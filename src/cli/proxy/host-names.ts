@@ -9,6 +9,7 @@ import { InvalidArgumentError } from "commander";
 import { addressText, type Address } from "../../core/address.ts";
 import { excerpt } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
+import { findProxy } from "./programs.ts";
 import {
   isName,
   RESOLVING_NGINX,
@@ -63,9 +64,9 @@ export async function isOldNginx(
 }
 
 async function installedNginxVersion(path = ""): Promise<string | undefined> {
-  // Debian installs nginx in a directory that only root's PATH includes.
-  const env = { PATH: [path, "/usr/sbin"].filter(Boolean).join(":") };
-  const printed = await promisify(execFile)("nginx", ["-v"], { env, timeout: 5_000 }).catch(
+  const program = await findProxy("nginx", path);
+  if (program === undefined) return undefined;
+  const printed = await promisify(execFile)(program, ["-v"], { timeout: 5_000 }).catch(
     () => undefined,
   );
   return /\/(\d+\.\d+\.\d+)/.exec(printed?.stderr ?? "")?.[1];
