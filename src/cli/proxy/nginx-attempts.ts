@@ -6,24 +6,21 @@ interface Attempt {
   readonly name: string;
   readonly target: "first" | "second";
   readonly directives: readonly string[];
-  /** The location that takes over after a failure. Without one, the failure is final. */
-  readonly retry?: string;
+  /** The `error_page` directives. By default a failure is final. */
+  readonly onFailure?: readonly string[];
 }
 
-/** The locations of a request's two attempts. */
+const FINAL = ["error_page 502 504 /problem;", "error_page 500 =502 /problem;"];
+
+const retryAt = (name: string): readonly string[] => [
+  `error_page 502 503 504 = @${name};`,
+  "proxy_intercept_errors on;",
+];
+
+/** The locations of a request's attempts. */
 export function nginxAttempts(settings: ProxySettings): string {
   const hasNames = settings.nodes.some(isName);
   const longTimeout = `proxy_read_timeout ${duration(settings.longReadTimeoutMs)};`;
-  const again = [
-    "set $kv_attempt $kv_attempt_again;",
-    "limit_req zone=kv_retries burst=200 nodelay;",
-    ...(hasNames
-      ? [
-          "proxy_next_upstream error timeout;",
-          `proxy_next_upstream_timeout ${duration(settings.readTimeoutMs - 100)};`,
-        ]
-      : []),
-  ];
   const at = (attempt: Attempt): string => locationsOf(attempt, settings);
   return `        # ---- first attempt ---------------------------------------------------------------------------
 ${resolvesPerRequest(settings) ? WITHOUT_GROUPS : WITH_GROUPS}
@@ -33,30 +30,62 @@ ${resolvesPerRequest(settings) ? WITHOUT_GROUPS : WITH_GROUPS}
         # proxy_pass without a path passes the raw one on. Named locations keep method, path and body.
 
         # A write ends with its client: nginx closes the connection, so that a hung node drops the write when it resumes.
-        ${at({ name: "write", target: "first", directives: [], retry: "again" })}
+        ${at({ name: "write", target: "first", directives: [], onFailure: retryAt("again") })}
         # A read outlasts its client, because only a timeout makes nginx mark a hung node as down.
-        ${at({ name: "read", target: "first", directives: ["proxy_ignore_client_abort on;"], retry: "again" })}
-        ${at({ name: "long", target: "first", directives: [longTimeout], retry: "again_long" })}
+        ${at({ name: "read", target: "first", directives: ["proxy_ignore_client_abort on;"], onFailure: retryAt("again") })}
+        ${at({ name: "long", target: "first", directives: [longTimeout], onFailure: retryAt("again_long") })}
         # A batch without a write id gets one attempt. Only an address that cannot be reached is skipped.
         ${at({ name: "once", target: "first", directives: [longTimeout, "proxy_next_upstream error;"] })}
 
         # ---- second attempt --------------------------------------------------------------------------${hasNames ? EVERY_ADDRESS : ""}
-        ${at({ name: "again", target: "second", directives: again })}
-        ${at({ name: "again_long", target: "second", directives: [longTimeout, ...again] })}`;
+        ${retries("", [], settings).map(at).join("\n        ")}
+        ${retries("_long", [longTimeout], settings).map(at).join("\n        ")}`;
 }
+
+function retries(
+  suffix: string,
+  timeout: readonly string[],
+  settings: ProxySettings,
+): readonly Attempt[] {
+  const everyAddress = [
+    "proxy_next_upstream error timeout;",
+    `proxy_next_upstream_timeout ${duration(settings.readTimeoutMs - 100)};`,
+  ];
+  const again: Attempt = {
+    name: `again${suffix}`,
+    target: "second",
+    directives: [
+      ...timeout,
+      "set $kv_attempt $kv_attempt_again;",
+      "limit_req zone=kv_retries burst=200 nodelay;",
+      ...(settings.nodes.some(isName) ? everyAddress : []),
+    ],
+  };
+  if (resolvesPerRequest(settings)) return [again];
+  return [
+    {
+      ...again,
+      onFailure: [`error_page 502 504 = @back${suffix};`, "error_page 500 =502 /problem;"],
+    },
+    { name: `back${suffix}`, target: "first", directives: [...BACK, ...timeout] },
+  ];
+}
+
+const BACK = [
+  "# If the first node responded and the second did not, the second is the one that has failed.",
+  "if ($kv_final_status = 502) { return 502; }",
+  "if ($kv_final_status = 504) { return 504; }",
+  "set $kv_attempt $kv_attempt_back;",
+];
 
 /** One location for each DNS server. Each passes a 502 on to the next, which tries only if no node was contacted. */
 function locationsOf(
-  { name, target, directives, retry }: Attempt,
+  { name, target, directives, onFailure = FINAL }: Attempt,
   settings: ProxySettings,
 ): string {
   const scheme = settings.upstreamTls === undefined ? "http" : "https";
   const upstream = resolvesPerRequest(settings) ? `$kv_${target}` : `${target}_$kv_node`;
   const nameAt = (step: number): string => (step === 0 ? name : `${name}_dns${step + 1}`);
-  const onFailure =
-    retry === undefined
-      ? ["error_page 502 504 /problem;", "error_page 500 =502 /problem;"]
-      : [`error_page 502 503 504 = @${retry};`, "proxy_intercept_errors on;"];
   const locations = dnsSteps(settings).map((dns, step, { length }): string => {
     const lines = [
       ...(step === 0 ? [] : ['if ($upstream_status ~ "[0-9]$") { return 502; }']),

@@ -37,7 +37,7 @@ const PROBLEM_ENTRIES = PROBLEMS.map(([code, detail]): string => {
 
 /** The variables that the locations and the access log use. */
 export function nginxMaps(settings: ProxySettings): string {
-  return [REQUEST_MAPS, retryMap(settings), RETRY_BUDGET, "", RESPONSE_MAPS].join("\n");
+  return [REQUEST_MAPS, retryMap(settings), BACK_MAPS, RETRY_BUDGET, "", RESPONSE_MAPS].join("\n");
 }
 
 const REQUEST_MAPS = String.raw`    # ---- request classification ----------------------------------------------------------------------
@@ -123,6 +123,17 @@ function retryMap(settings: ProxySettings): string {
         default $kv_attempt_first;
     }`;
 }
+
+const BACK_MAPS = String.raw`    # Empty if the request returns to its first group. It counts as a retry there unless the second node got no byte.
+    map "$upstream_header_time|$upstream_status" $kv_final_status {
+        "~^[\d.]+ : .*-\|" "";
+        "~504$" 504;
+        default 502;
+    }
+    map "$upstream_bytes_sent|$kv_op $http_kv_attempt" $kv_attempt_back {
+        "~:.*[1-9].*\|(write|batch) 0*[0-2]?$" 2;
+        default $kv_attempt_again;
+    }`;
 
 const RETRY_BUDGET = String.raw`    # One partitioned node returns a few 504s, but an overloaded cluster returns many, and retries would add to its load.
     # So the retries of writes after a node's own 504 have a budget.

@@ -20,6 +20,7 @@ import {
   startProxy,
   type ProxyOptions,
   type ProxyProgram,
+  type RunningProxy,
 } from "../../support/proxy/proxy.ts";
 
 const target = "/v1/kv/b/k";
@@ -49,13 +50,14 @@ class Site {
   async startProxy(
     program: ProxyProgram,
     { readyNodes, ...options }: ProxyOptions & { readonly readyNodes?: number },
-  ): Promise<void> {
+  ): Promise<RunningProxy> {
     const proxy = await startProxy(program, { hostsFile: "", isOldNginx, ...options });
     onTestFinished(() => proxy.stop());
     this.#port = proxy.port;
     // HAProxy trusts every address until its first health check, and nginx resolves names just after its start.
     await proxy.waitForNodes(readyNodes);
     await waitFor("a response", async () => (await this.send("GET")) === 204 || undefined);
+    return proxy;
   }
 
   async send(method: string, headers: Readonly<Record<string, string>> = {}): Promise<number> {
@@ -233,7 +235,7 @@ describe.skipIf(!needs("dnsmasq") || !needsOwnHostsFile())("host names", () => {
         const records = `${OTHERS}127.0.0.1 n3.test`;
         const servers = [await startDnsServer(records), await startDnsServer(records)];
         await servers[down]?.stop();
-        await site.startProxy(program, {
+        const proxy = await site.startProxy(program, {
           upstreams: nodes.map((node, at) => `n${at + 1}.test:${portOf(node)}`),
           resolvers: servers.map(({ address }) => address),
         });
@@ -253,6 +255,7 @@ describe.skipIf(!needs("dnsmasq") || !needsOwnHostsFile())("host names", () => {
         ]);
 
         await nodes[0]?.close();
+        await proxy.waitForNodes(2);
         expect(new Set((await Promise.all(METHODS.map(burst))).flat())).toEqual(new Set([204]));
       },
     );

@@ -477,6 +477,26 @@ describe.skipIf(!needs(NGINX.program))("nginx: a write that gets a node's 504", 
   });
 });
 
+describe.skipIf(!needs(NGINX.program))("nginx: a retry that finds the failed node", () => {
+  test("returns to a node that responds, as attempt 2", async () => {
+    const { port, forwarded } = await startProxyWithStubs(NGINX, (_, nth) =>
+      nth === 1 ? nodeError(503) : nth === 2 ? "reset" : NO_CONTENT,
+    );
+    expect(await send({ port, method: "POST", target: KEY_PATH })).toMatchObject(NO_CONTENT);
+    expect(forwarded.map(({ headers }) => headers["kv-attempt"])).toEqual(["1", "1", "2"]);
+    expect(forwarded[2]?.node).not.toBe(forwarded[1]?.node);
+  });
+
+  test("does not hide the 503 of the other nodes", async () => {
+    const { port, nodes, forwarded } = await startProxyWithStubs(NGINX, () => nodeError(503));
+    await nodes[0].close();
+    expect(new Set(await sendMany(60, { port, method: "POST", target: KEY_PATH }))).toEqual(
+      new Set([503]),
+    );
+    expect(forwarded.filter(({ headers }) => headers["kv-attempt"] !== "1")).toEqual([]);
+  });
+});
+
 // HAProxy uses active health checks instead: node-failures.test.ts.
 describe.skipIf(!needs(NGINX.program))("nginx: passive health checks", () => {
   test("a hung node gets one request from each of its two groups, although none has timed out", async () => {
