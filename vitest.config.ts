@@ -123,7 +123,8 @@ const SIM = {
   maxWorkers: IN_PROCESS.maxWorkers,
   // The number of simulator processes that one file starts at a time.
   maxConcurrency: 2,
-  execArgv: UNIT.execArgv,
+  // Helper threads for compiling and garbage collection only add CPU time while all cores are busy.
+  execArgv: [...UNIT.execArgv, "--single-threaded", "--min-semi-space-size=32"],
   testTimeout: 1_800_000,
 };
 

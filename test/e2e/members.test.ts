@@ -20,11 +20,11 @@ async function textOf(client: KvClient, key: string, r?: "one"): Promise<string>
   return reading.kind === "value" ? new TextDecoder().decode(reading.value) : reading.kind;
 }
 
-/** Writes and reads back until aborted, unaware of membership changes. @returns the number of rounds */
-async function writeAndReadBack(urls: readonly string[], stop: AbortSignal): Promise<number> {
+/** Writes and reads back until aborted, unaware of membership changes. */
+async function writeAndReadBack(urls: readonly string[], stop: AbortSignal): Promise<void> {
   await using client = clientOf(...urls);
-  for (let count = 0; ; count++) {
-    if (stop.aborted) return count;
+  // At least until a key is overwritten, or no read could be stale.
+  for (let count = 0; !stop.aborted || count <= COUNTERS; count++) {
     const key = `counter-${count % COUNTERS}`;
     await client.put(key, String(count));
     expect([key, await textOf(client, key)]).toEqual([key, String(count)]);
@@ -45,12 +45,11 @@ async function readinessOf({ url }: ClusterNode): Promise<readonly [number, unkn
   return response && [response.status, await response.json()];
 }
 
-/** Runs a membership change under client load. @returns the number of write-and-read rounds */
-async function underLoad(urls: readonly string[], change: () => Promise<void>): Promise<number> {
+/** Runs a membership change under client load. */
+async function underLoad(urls: readonly string[], change: () => Promise<void>): Promise<void> {
   const stop = new AbortController();
   const changed = change().finally(() => stop.abort());
-  const [count] = await Promise.all([writeAndReadBack(urls, stop.signal), changed]);
-  return count;
+  await Promise.all([writeAndReadBack(urls, stop.signal), changed]);
 }
 
 test("no key is lost and no read is stale while a fourth node joins and the first is decommissioned (N=3 R=W=2)", async () => {
@@ -68,7 +67,7 @@ test("no key is lost and no read is stale while a fourth node joins and the firs
   const unready = await waitFor("n4 to respond on /readyz", () => readinessOf(n4));
   expect(unready).toMatchObject([503, { detail: expect.stringContaining("the node is new") }]);
 
-  const rounds = await underLoad(cluster.urls, async () => {
+  await underLoad(cluster.urls, async () => {
     const own = (await membersOf(n4)).find(({ id }) => id === "n4");
     const added = await kv(["member", "add", `n4=${own?.peerAddress}`, "--wait"], { env });
     expect([added.exitCode, added.stderr]).toEqual([0, expect.stringMatching(/n4 is a member\n$/)]);
@@ -83,8 +82,6 @@ test("no key is lost and no read is stale while a fourth node joins and the firs
     ]);
     for (const node of others) expect(await wrongKeysAt(node)).toEqual([]);
   });
-  // The load ran long enough to overwrite a key, so a stale read was possible.
-  expect(rounds).toBeGreaterThan(COUNTERS);
 
   // The decommissioned node is not ready, and refuses to start again on its old data.
   expect(await readinessOf(n1)).toMatchObject([503, { detail: "the node has left the cluster" }]);

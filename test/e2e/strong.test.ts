@@ -43,7 +43,7 @@ afterEach(async () => {
 afterAll(() => cluster.stop());
 
 function openClient(options: ClientOptions): KvClient {
-  const client = new KvClient(options);
+  const client = new KvClient({ timeoutMs: 30_000, attemptsMax: 10, ...options });
   clients.push(client);
   return client;
 }

@@ -1,0 +1,71 @@
+// under-load.slow.test.ts also requires that no request fails, which depends on the machine's speed.
+import { expect, test } from "vitest";
+import { KvClient } from "../../../src/client/client.ts";
+import { kvMain } from "../../support/build-of.ts";
+import {
+  needsPreviousReleases,
+  PREVIOUS_VERSION,
+  previousRelease,
+} from "../../support/previous-release/release.ts";
+import { startCluster } from "../../support/processes/cluster.ts";
+import { waitFor } from "../../support/processes/real-kv.ts";
+import { kv } from "../../support/processes/shell.ts";
+import { untilFinalised } from "../backup/until-final.ts";
+
+const MODES = ["lww", "siblings", "strong"] as const;
+const PATIENT = { timeoutMs: 30_000, attemptsMax: 10 };
+
+test.skipIf(!needsPreviousReleases())(
+  "every node serves every write while a cluster is upgraded, rolled back, upgraded again and finalised",
+  async () => {
+    const [previous, current] = [previousRelease().main, kvMain(undefined)];
+    let main = previous;
+    await using cluster = await startCluster({ nodes: 3, main: () => main });
+    await using client = new KvClient({ endpoints: cluster.urls, ...PATIENT });
+    await untilFinalised(cluster, client);
+    for (const mode of MODES) await client.admin.putBucket(mode, { mode });
+
+    // Each value equals its key.
+    const written: { readonly bucket: string; readonly key: string }[] = [];
+    const write = async (): Promise<void> => {
+      for (const bucket of MODES) {
+        const key = `key-${written.length}`;
+        await client.put(key, key, { bucket });
+        written.push({ bucket, key });
+      }
+    };
+    const expectAllWrites = async (): Promise<void> => {
+      for (const url of cluster.urls) {
+        await using reader = new KvClient({ endpoints: url, ...PATIENT });
+        const read = await Promise.all(
+          written.map(({ bucket, key }) => reader.get(key, { bucket })),
+        );
+        expect(read.map(distinctTexts)).toEqual(written.map(({ key }) => [key]));
+      }
+    };
+
+    for (main of [current, previous, current]) {
+      for (const node of Object.values(cluster.nodes)) {
+        await node.stop();
+        await write();
+        await cluster.recoverNodes();
+        const { members } = await client.admin.cluster(node.url);
+        const { release } = members.find(({ id }) => id === node.id) ?? {};
+        expect(release === PREVIOUS_VERSION).toBe(main === previous);
+        await expectAllWrites();
+      }
+    }
+    await waitFor("the upgrade to be finalised", async () => {
+      const { exitCode } = await kv(["upgrade", "finalise", "--yes", "-e", cluster.urls.join()]);
+      return exitCode === 0 || undefined;
+    });
+    await write();
+    await expectAllWrites();
+  },
+);
+
+/** A retried write may leave two equal siblings. */
+function distinctTexts(reading: Awaited<ReturnType<KvClient["get"]>>): readonly unknown[] {
+  const versions = reading.kind === "siblings" ? reading.siblings : [reading];
+  return [...new Set(versions.map((version) => version.text()))];
+}
