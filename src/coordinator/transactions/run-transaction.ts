@@ -1,4 +1,4 @@
-import { hasCode, KvError, type ErrorData } from "../../core/errors.ts";
+import { KvError, type ErrorData } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import { REJECTION_REASONS, type Rejection } from "../../core/messages/transaction-step.ts";
@@ -71,9 +71,9 @@ export async function runTransaction(
   }
 }
 
-/** After a commit step was sent, no failure proves that nothing was written. */
+/** After a commit step was sent, no failure proves that nothing was written. Proxies take a 503 for such a proof. */
 function asUnknown(error: unknown): unknown {
-  if (!hasCode(error, "write-unavailable")) return inDoubt(error);
+  if (!(error instanceof KvError) || error.status !== 503) return inDoubt(error);
   return new KvError("write-unknown", error.message, {}, { cause: error });
 }
 

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
 import { valueOf, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
@@ -68,6 +69,22 @@ describe("a transaction (N=3)", () => {
     const error = await cluster.errorOf(transact(n3, [put(key, "1")], { timeoutMs: 900 }));
     expect(error.code).toBe("write-unknown");
     expect(time.now() - begun).toBeLessThan(901);
+  });
+
+  test("gets no 503, which proxies resend as a first attempt, if the lease is lost during its commit", async () => {
+    const cluster = await openStrong();
+    const n3 = cluster.node(3);
+    const key = KEYS.find((one) => cluster.preferenceList(one)[0] !== n3.id) ?? "";
+    cluster.deliveryPolicy = (message) => {
+      const isFromN3 = message.leg === "request" && message.from === n3.id;
+      const request = isFromN3 ? decodeRequest(message.payload).request : undefined;
+      if (request?.kind === "forward" && request.forward.step?.kind === "commit")
+        n3.wallOffsetMs = 60_000;
+      return request?.kind === "heartbeat" ? [] : [1];
+    };
+    const error = await cluster.errorOf(transact(n3, [put(key, "1")], { timeoutMs: 250 }));
+    expect(valueOf(await cluster.run(cluster.node(1).get(key)))).toBe("1");
+    expect(error.code).toBe("write-unknown");
   });
 
   test("takes 100 keys of 1,024 bytes, but not 101, none, or one key twice", async () => {
