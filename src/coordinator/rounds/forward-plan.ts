@@ -1,5 +1,6 @@
 import { USUAL_W, type SequencerRequest } from "../../core/messages/sequencer.ts";
 import type { Instant } from "../../ports/clock.ts";
+import type { RequestArrival } from "../../ports/operations.ts";
 import type { Sequencers } from "../../ports/sequencer.ts";
 import type { WritePlan } from "./replicate.ts";
 import type { RoundModules } from "./round.ts";
@@ -25,6 +26,7 @@ export interface ForwardPlan
     Pick<SequencerRequest, "action" | "context" | "condition" | "mustNotGrow" | "step"> {
   /** A second proposer may run it too (`reforward.ts`). */
   readonly mayReforward?: boolean;
+  readonly arrival?: RequestArrival | undefined;
 }
 
 export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
@@ -54,23 +56,25 @@ export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
 
 /**
  * Whether two thirds of the time are used. On an overloaded key, a write that starts just before its deadline fails
- * halfway, and only delays the operations that can still succeed.
+ * halfway, and only delays the operations that can still succeed. It is also too late once the client has given up,
+ * because it may have repeated the write under another id, and moved on.
  */
 export function isTooLateToFailOver(
-  { deadline }: ForwardPlan,
+  { arrival, deadline }: ForwardPlan,
   begun: Instant,
   now: Instant,
 ): boolean {
   const leftMs = deadline.endsAt - now;
   const spentMs = now - begun;
-  return leftMs < spentMs / 2;
+  return leftMs < spentMs / 2 || arrival?.isAbandoned === true;
 }
 
 export function mayRetryLocked(
-  { deadline: { begunAt, endsAt }, step }: ForwardPlan,
+  { arrival, deadline: { begunAt, endsAt }, step }: ForwardPlan,
   now: Instant,
 ): boolean {
   // A step is not retried here: its transaction sends it again, with a new timeout.
   if (step !== undefined) return false;
+  if (arrival?.isAbandoned === true) return false;
   return endsAt - now >= (endsAt - begunAt) * LOCKED_LEFT_SHARE_MIN;
 }

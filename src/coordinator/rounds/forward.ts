@@ -51,6 +51,7 @@ export async function forward(
   for (const replica of order) {
     const now = clock.now();
     if (refusal !== undefined && isTooLateToFailOver(plan, begun, now)) break;
+    if (replica !== order[0] && plan.arrival?.isAbandoned === true) break;
     let result = await forwardTo(plan, replica, modules);
     while (result.kind === "locked") {
       if (!mayRetryLocked(plan, clock.now())) throw new KeyLockedError(plan);

@@ -153,7 +153,7 @@ class Reforward {
   /** As in `forward`, the copy is sent again only after a response that proves that it did nothing. */
   #sendCopy([node, ...rest]: readonly NodeId[]): void {
     assert(node !== undefined, "a replica is left");
-    const { plan } = this.#options;
+    const { plan, sentAt } = this.#options;
     const { clock, sequencers } = this.#modules;
     const span = plan.deadline.span?.child(`re-forward to ${node}`, { "quorate.replica": node });
     const onCopy = (response: Response): void => {
@@ -161,7 +161,8 @@ class Reforward {
       if (this.#hasResponded) return;
       const isLocked = response.kind === "ok" && response.value.kind === "locked";
       if (isLocked && mayRetryLocked(plan, clock.now())) return this.#sendCopy([node, ...rest]);
-      if (isRefusal(response) && rest.length > 0) return this.#sendCopy(rest);
+      const mayGoOn = rest.length > 0 && !isTooLateToFailOver(plan, sentAt, clock.now());
+      if (isRefusal(response) && mayGoOn) return this.#sendCopy(rest);
       this.#copy = response;
       this.#decide(response);
     };

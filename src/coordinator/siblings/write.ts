@@ -38,6 +38,7 @@ export const FORWARDING: Forwarding = {
       context: contextOf(operation, modules),
       condition: undefined,
       mustNotGrow: operation.request.mustNotGrow,
+      arrival: operation.request.arrival,
     } as const),
   // In a bucket at its quota, a sequencer checks that the write does not enlarge its own record. Two sequencers could
   // each pass that check and together add a sibling, so all coordinators must then choose the same one.

@@ -65,6 +65,7 @@ function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): For
     mustNotGrow: request.mustNotGrow,
     // Without `sentAfter`, the replicas keep no write histories yet.
     mayReforward: plan.sentAfter !== undefined,
+    arrival: request.arrival,
   } as const);
 }
 

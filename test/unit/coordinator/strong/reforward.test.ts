@@ -51,6 +51,17 @@ describe("a silent proposer", () => {
     },
   );
 
+  test("is not replaced for a write whose client has given up", async () => {
+    const { cluster, key, n1, n3, stall, forwards } = await openWarm();
+    const arrival = { receivedAt: 0, showsDelay: false, isAbandoned: false };
+    stall();
+    const failure = failureOf(n3.put(key, "v", { arrival }));
+    await cluster.time.advance(100);
+    arrival.isAbandoned = true;
+    await cluster.run(failure);
+    expect(forwards()).toEqual([n1.id]);
+  });
+
   test("does not fail the writes of a batch", async () => {
     const { n3, stall, quickly, cluster, n1 } = await openWarm();
     const content = { value: utf8("v"), contentType: undefined, contentEncoding: undefined };
