@@ -71,7 +71,7 @@ export const COMMANDS: readonly BenchCommand[] = [
   {
     name: "overload",
     summary: "successful calls per second with all nodes overloaded; compares with an older commit",
-    options: ["--before COMMIT", "--rounds 3", "--seconds 4", "--callers 1024", "--cores 0.15|all"],
+    options: ["--before COMMIT", "--rounds 3", "--seconds 4", "--callers 512", "--cores 0.15|all"],
   },
   {
     name: "tail",

@@ -13,7 +13,7 @@ import { markdownTable } from "../report/table.ts";
 import { CpuQuotas } from "../scaling/cpu-quota.ts";
 
 const MIX: Mix = { name: "half reads", getShare: 0.5, keys: "uniform" };
-const WARM_UP = { mix: MIX, seconds: 1, connections: 64 };
+const WARM_UP_SECONDS = 2;
 /** Without their quotas, the nodes finish the backlog of a turn in this time. */
 const DRAIN_MS = 300;
 
@@ -29,7 +29,7 @@ async function main(): Promise<void> {
       before: { type: "string", default: PREVIOUS_COMMIT },
       rounds: { type: "string", default: "3" },
       seconds: { type: "string", default: "4" },
-      callers: { type: "string", default: "1024" },
+      callers: { type: "string", default: "512" },
       cores: { type: "string", default: "0.15" },
     },
   });
@@ -50,7 +50,8 @@ async function main(): Promise<void> {
         lineup[method](name, nodes, bucket),
         lineup[method](name, old, bucket),
       ]);
-      for (const driven of both) await driven.drive(WARM_UP);
+      for (const driven of both)
+        await driven.drive({ mix: MIX, seconds: WARM_UP_SECONDS, connections });
       pairs.push({
         current: { driven: both[0], results: [] },
         before: { driven: both[1], results: [] },

@@ -15,7 +15,9 @@ import { BUCKET, startNats } from "../contenders/nats.ts";
 import { createBucket, KV_FLAGS, NODES, quorateTarget } from "../contenders/quorate.ts";
 import { startRedis } from "../contenders/redis.ts";
 import { keySetOf } from "../load/keys.ts";
-import { closedLoop, fill } from "../load/loops.ts";
+import { openHttpSession } from "../load/http-session.ts";
+import type { Session } from "../load/session.ts";
+import { fill, saturate } from "../load/loops.ts";
 import type { HttpTarget } from "../load/template.ts";
 import { driveWithContexts, driveWithWrk } from "../load/wrk.ts";
 import { ROOT } from "../root.ts";
@@ -94,11 +96,16 @@ export class Lineup implements AsyncDisposable {
       otherUrls,
     };
     await fill(target, PLAIN_KEY_SET);
+    // The connections of the first turn stay open. Otherwise a short turn would measure how fast nodes accept them.
+    let session: Session | undefined;
+    this.#stops.push(() => session?.close());
     return {
       name,
       pids,
-      drive: ({ mix: { keys, getShare }, ...turn }) =>
-        closedLoop({ ...turn, target, keys, getShare, keySet: PLAIN_KEY_SET }),
+      drive({ mix: { keys, getShare }, ...turn }) {
+        session ??= openHttpSession(target, turn.connections);
+        return saturate(session, { ...turn, keys, getShare, keySet: PLAIN_KEY_SET });
+      },
     };
   }
 
