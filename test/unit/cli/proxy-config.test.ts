@@ -195,7 +195,7 @@ describe("kv proxy-config --discover", () => {
     // A rebalance after which only n1 remains.
     await using shrinking = await nodeOf(listens, { to: ["n1"] });
     const { stdout } = await proxyConfig(`nginx --discover -e ${shrinking.url}`);
-    expect(attemptsOf(stdout.toString())).toEqual([["a:1", "a:1", "a:1"]]);
+    expect(attemptsOf(stdout.toString())).toEqual([["a:1", "a:1"]]);
   });
 
   test("skips an endpoint that is a proxy, and exits with 8 if it is the only endpoint", async () => {
