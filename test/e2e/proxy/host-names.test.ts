@@ -234,7 +234,7 @@ describe.skipIf(!needs("dnsmasq") || !needsOwnHostsFile())("host names", () => {
         const nodes = await site.startNodes(["127.0.0.1", "127.0.0.1", "127.0.0.1"]);
         const records = `${OTHERS}127.0.0.1 n3.test`;
         const servers = [await startDnsServer(records), await startDnsServer(records)];
-        await servers[down]?.stop();
+        await servers[down]?.silence();
         const proxy = await site.startProxy(program, {
           upstreams: nodes.map((node, at) => `n${at + 1}.test:${portOf(node)}`),
           resolvers: servers.map(({ address }) => address),
@@ -256,6 +256,8 @@ describe.skipIf(!needs("dnsmasq") || !needsOwnHostsFile())("host names", () => {
 
         await nodes[0]?.close();
         await proxy.waitForNodes(2);
+        // Its requests wait for DNS once the records have expired.
+        if (program === NGINX && isOldNginx) await sleep(3_000);
         expect(new Set((await Promise.all(METHODS.map(burst))).flat())).toEqual(new Set([204]));
       },
     );

@@ -7,7 +7,7 @@ const TRANSACTION = { method: "POST", target: "/v1/transaction", body: "{}" };
 const READ = { ...TRANSACTION, target: "/v1/transaction/read" };
 const OK = { status: 200, body: "result" };
 
-describeEachProxyAndSize("transactions", ({ start }) => {
+describeEachProxyAndSize("transactions", ({ program, start }) => {
   test("a transaction gets a write id, which its retry and the proxy's error repeat", async () => {
     const { port, forwarded } = await start(() => "reset");
     const response = await send({ ...TRANSACTION, port });
@@ -32,7 +32,9 @@ describeEachProxyAndSize("transactions", ({ start }) => {
     const { port, forwarded } = await start((_, nth) => (nth === 1 ? { status: 504 } : "reset"));
     const response = await send({ ...READ, port });
     expect(JSON.parse(response.body)).toMatchObject({ status: 502, outcome: "not-applied" });
-    expect(forwarded.map(({ body }) => body.toString())).toEqual(["{}", "{}"]);
+    // nginx returns to the node that responded.
+    const bodies = program.program === "nginx" ? ["{}", "{}", "{}"] : ["{}", "{}"];
+    expect(forwarded.map(({ body }) => body.toString())).toEqual(bodies);
   });
 
   test("a chunked atomic read is forwarded, and a similar path is not", async () => {

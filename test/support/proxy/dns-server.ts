@@ -1,4 +1,5 @@
 import { spawn } from "node:child_process";
+import { createSocket } from "node:dgram";
 import { Resolver } from "node:dns/promises";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
@@ -17,6 +18,8 @@ export interface DnsServer {
   readonly address: Address;
   /** Replaces all records. Resolves when the server returns the new ones. */
   serve(hostsFile: string): Promise<void>;
+  /** Ignores all further queries. After `stop`, the kernel refuses them. */
+  silence(): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -55,6 +58,12 @@ export async function startDnsServer(hostsFile: string): Promise<DnsServer> {
   return {
     address: { host: HOST, port },
     stop,
+    silence: async () => {
+      await stop();
+      const socket = createSocket("udp4").bind(port, HOST);
+      onTestFinished(() => void socket.close());
+      await once(socket, "listening");
+    },
     serve: async (text) => {
       write(text);
       child.kill("SIGHUP");
