@@ -1,6 +1,6 @@
 import type { Socket } from "node:net";
 import type * as undici from "undici";
-import { clearTimeout, setTimeout } from "../timer.ts";
+import { clearTimeout, now, setTimeout } from "../timer.ts";
 import { Client } from "./undici.ts";
 
 /** Node.js does not exit during a TCP handshake, even if the socket is unreferenced. */
@@ -22,6 +22,7 @@ export class Connection {
   readonly isSingleUse: boolean;
   /** When the current socket last became idle; undefined during its first request. */
   usedAt: number | undefined;
+  openedAt: number = Infinity;
   #socket: Socket | undefined;
 
   constructor(
@@ -38,6 +39,7 @@ export class Connection {
       ...(isBackground && { keepAliveMaxTimeout: BACKGROUND_IDLE_MS_MAX }),
       connect: (target, callback) => {
         this.usedAt = undefined;
+        this.openedAt = now();
         // undici's types omit that its connector returns the socket.
         this.#socket = connector(target, callback) as unknown as Socket;
         if (isBackground) this.#moveToBackground(this.#socket);

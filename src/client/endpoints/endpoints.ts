@@ -22,6 +22,8 @@ const BYTES = { start: 2 * 1024 * 1024, min: 1 };
 const COOLDOWN_FACTOR_MAX = 10;
 /** A partitioned node reports ready for about 3 s more, so its first probe waits this many times `endpointRestMs`. */
 const PARTITION_FACTOR = 4;
+/** Overloaded nodes miss quorums too. At this latency, the others cannot spare one for that long. */
+const OVERLOADED_MS = 500;
 /** When a connection breaks, no other that has been idle for this long is trusted. */
 const TRUSTED_IDLE_MS_MAX = 1_000;
 /** For a rate limit whose response names no time. */
@@ -283,9 +285,11 @@ export class EndpointSet {
     this.#coolDown(endpoint, Math.max(endpoint.cooldownMs, waitMs));
   }
 
-  /** The node reaches too few replicas. Unless other endpoints fail too, it is probably partitioned. */
+  /** The node reaches too few replicas. Unless other endpoints fail too or are slow, it is probably partitioned. */
   lacksQuorum(endpoint: Endpoint): void {
-    const isAlone = this.#endpoints.every((each) => each === endpoint || !each.ejected);
+    const isAlone = this.#endpoints.every(
+      (each) => each === endpoint || (!each.ejected && each.activity.latencyMs < OVERLOADED_MS),
+    );
     this.failed(endpoint, isAlone ? PARTITION_FACTOR * this.#limits.endpointRestMs : 0);
   }
 

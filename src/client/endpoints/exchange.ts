@@ -169,8 +169,11 @@ class ExchangeHandler implements Dispatcher.DispatchHandler, Borrower, PendingAt
     const usedAt = this.#connection?.usedAt;
     const isUnwanted = why === "abort" && !(this.isDue && waitedMs >= ABORT_AS_TIMEOUT_MS);
     const isBroken = usedAt !== undefined && !isSilent && !isUnwanted;
-    if (isBroken) this.#pool.onBroken(waitedMs);
     const isStale = isBroken && this.#begunAt - usedAt >= STALE_MS;
+    // If connections as old as this one still work, the node is merely overloaded, and slow to accept new ones.
+    const usedAfter = this.#begunAt + waitedMs / 2;
+    if (isStale || (isBroken && !this.#pool.hasSurvivor({ openAt: usedAt, usedAfter })))
+      this.#pool.onBroken(waitedMs);
     this.#settle({ kind: "lost", cause, timedOut, isLocal: isSilent || isStale });
   }
 

@@ -86,6 +86,13 @@ export class Pool {
     });
   }
 
+  /** Whether a connection that was open at one time has had a response after another. */
+  hasSurvivor({ openAt, usedAfter }: Record<"openAt" | "usedAfter", number>): boolean {
+    return [...this.#all].some(
+      ({ openedAt, usedAt = -Infinity }) => openedAt < openAt && usedAt > usedAfter,
+    );
+  }
+
   /** Closes the connections that have been idle for at least this long. */
   closeIdle(idleMs: number): void {
     const limit = now() - idleMs;

@@ -204,3 +204,12 @@ test("a caller with a short timeout of its own loses only one call to forgotten 
   await expect(net.run(client.get("k", { signal: stop.signal }))).rejects.toThrow("aborted");
   expect((await burst()).attempts).toBe(1);
 });
+
+test("a timeout closes no idle connection while others of the same age get responses", async () => {
+  const { net, burst } = await open({ autoBatch: false }, [1]);
+  await burst(16);
+  const delays = [3_000, 2_000];
+  net.delayMs = () => delays.shift() ?? 1;
+  expect((await burst(2)).attempts).toBe(2);
+  expect(net.openConnections).toBe(15);
+});
