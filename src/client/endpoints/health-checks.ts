@@ -17,7 +17,7 @@ const PROXIED_PATH = "/v1/errors/internal";
 /** Lets operators filter the probes out of an access log. */
 export const PROBE_AGENT = "quorate-probe";
 
-/** An endpoint's current period without any response. */
+/** An endpoint's current period without a response to any call. */
 interface Silence {
   ms: number;
   isProbing: boolean;
@@ -33,6 +33,7 @@ interface Silence {
  *
  * Any response from the endpoint ends this. A node with slow calls still responds to the probe, and if all nodes or the
  * client's network are slow, so are the witnesses (other endpoints). Slowness therefore costs probes, but no attempts.
+ * A node that responds, but reports that it hears no majority, is ejected without the grace period.
  * Calls drive the checks, so an idle client has no timer.
  */
 export class HealthChecks {
@@ -99,16 +100,27 @@ export class HealthChecks {
     const from = now();
     const bytes = [...activity.pending].reduce((sum, attempt) => sum + attempt.bytes, 0);
     const uploadMs = Math.min(bytes / UPLOAD.bytesPerMs, UPLOAD.msMax);
+    let verdict: "silent" | "isolated" | "alive" = "silent";
+    let hasServingWitness = false;
+    const decide = (): void => {
+      if (verdict !== "silent") silence.ejectAt = Infinity;
+      if (verdict !== "isolated" || !hasServingWitness) return;
+      if (suspect.ejected !== "silent") this.#eject(suspect);
+    };
     const probeSuspect = async (): Promise<void> => {
       // Any status will do. A proxy responds with 404, and fails over between its nodes itself.
       const response = await this.#probe(suspect, "/livez");
-      if (response !== undefined) activity.wasHeard = true;
+      if (response !== undefined) verdict = isIsolated(response) ? "isolated" : "alive";
+      decide();
     };
     const probeWitness = async (witness: Endpoint): Promise<void> => {
       if (!isServing(await this.#probe(witness, "/livez"))) return;
+      // If all links between the nodes stall, so do the witness's calls.
+      hasServingWitness ||= this.#silentMs(witness) < silence.ms / 2;
       const latencyMs = Math.max(activity.latencyMs, now() - from);
       const graceMs = Math.max(GRACE.msMin, GRACE.latencies * latencyMs + uploadMs);
       silence.ejectAt = Math.min(silence.ejectAt, silence.ms + graceMs);
+      decide();
     };
     silence.isProbing = true;
     await Promise.all([probeSuspect(), ...this.#witnessesFor(suspect).map(probeWitness)]);
@@ -116,12 +128,15 @@ export class HealthChecks {
     silence.probeAt = silence.ms + SUSPECT.msMin;
   }
 
+  #silentMs(endpoint: Endpoint): number {
+    return this.#silences.get(endpoint)?.ms ?? 0;
+  }
+
   #witnessesFor(suspect: Endpoint): readonly Endpoint[] {
     // Neighbours in the list may share a zone, so those with no unanswered requests come first.
-    const silentMs = (endpoint: Endpoint): number => this.#silences.get(endpoint)?.ms ?? 0;
     return this.#endpoints.all
       .filter((other) => other !== suspect && other.ejected === undefined)
-      .toSorted((a, b) => silentMs(a) - silentMs(b))
+      .toSorted((a, b) => this.#silentMs(a) - this.#silentMs(b))
       .slice(0, WITNESSES_MAX);
   }
 
@@ -151,5 +166,14 @@ export class HealthChecks {
 
 /** A gateway may deny every path but those of keys, so a 4xx must not keep an endpoint out. */
 function isServing(response: HttpResponse | undefined): boolean {
-  return response !== undefined && response.status < 500 && response.status !== 429;
+  return (
+    response !== undefined &&
+    response.status < 500 &&
+    response.status !== 429 &&
+    !isIsolated(response)
+  );
+}
+
+function isIsolated({ headers }: HttpResponse): boolean {
+  return headers.get("quorate-peers") === "silent";
 }

@@ -73,6 +73,22 @@ test("a partitioned node is left without backoff, and gets no call although it i
   expect(await callsAtFirst(3_000)).toBeGreaterThan(1);
 });
 
+const ISOLATED: Reply = { status: 200, headers: { "Quorate-Peers": "silent" } };
+
+test("calls leave a node that reports silent peers, and do not return while it does", async () => {
+  const { burst, callsAtFirst, serveFirst } = await open();
+  serveFirst((request) => (isProbe(request) ? ISOLATED : "hang"));
+  expect((await burst(48)).ms).toBeLessThan(400);
+  expect(await callsAtFirst(5_000)).toBe(0);
+});
+
+test("no call is repeated if all calls are slow, and one node is the first to report silent peers", async () => {
+  const { net, burst, serveFirst } = await open({ autoBatch: false });
+  net.delayMs = (request) => (isProbe(request) ? 1 : 900);
+  serveFirst((request) => (isProbe(request) ? ISOLATED : healthy(request)));
+  expect((await burst()).attempts).toBe(1);
+});
+
 test("a proxy is readmitted only when a probe passes through it to a node", async () => {
   const { burst, callsAtFirst, serveFirst } = await open();
   let upstream: typeof healthy = () => problem("gateway-unavailable");
