@@ -657,6 +657,10 @@ class _Host:
         self._lookup: threading.Thread | None = None
         self._started_at = 0.0
 
+    def __getstate__(self) -> dict[str, Any]:
+        # A thread cannot be pickled, as for multiprocessing.
+        return {**self.__dict__, "_lookup": None}
+
     def addresses(self, deadline: float) -> list[Any]:
         """Returns the previous addresses if the look-up is slow, or fails temporarily."""
         lookup = self._lookup

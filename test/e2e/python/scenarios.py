@@ -1,6 +1,7 @@
 """client.test.ts runs each test_ function in its own process, with its docstring as the title."""
 
 import os
+import pickle
 import socket
 import ssl
 import threading
@@ -25,6 +26,12 @@ from quorate import (
 )
 
 app = bucket()
+
+
+def test_pickle() -> None:
+    """can be passed to another process after use"""
+    app.put("pickled", "v")
+    equal(pickle.loads(pickle.dumps(app)).get("pickled"), app.get("pickled"))
 
 
 def test_values() -> None:
