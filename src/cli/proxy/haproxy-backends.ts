@@ -1,4 +1,4 @@
-import { FAILURE_EVENTS } from "./haproxy-problem.ts";
+import { CLOSED_REPLY, FAILURE_EVENTS } from "./haproxy-problem.ts";
 import { haproxyServers, type Server } from "./haproxy-servers.ts";
 import { duration, usesDns, type ProxySettings, type UpstreamTls } from "./settings.ts";
 
@@ -37,6 +37,7 @@ backend write from front
     retry-on conn-failure empty-response response-timeout 503
     http-request set-timeout server ${longTimeout} if { var(txn.patient) -m bool }
     http-request disable-l7-retry if { var(txn.once) -m bool }
+    ${CLOSED_REPLY}
     ${pool(servers, ready)}
 
 # While no node is ready, reads and writes go to any node, in the same way.
@@ -45,6 +46,7 @@ backend any from front
     retry-on conn-failure empty-response response-timeout 503
     http-request set-timeout server ${longTimeout} if { var(txn.patient) -m bool }
     http-request disable-l7-retry if { var(txn.once) -m bool }
+    ${CLOSED_REPLY}
     ${pool(servers, socket)}
 
 # ---- streams -----------------------------------------------------------------------------------------

@@ -15,9 +15,15 @@ export function rejection(code: ErrorCode, detail: string): string {
   return `status ${status} ${reply(problemJson(code, detail, { outcome, retry }))}`;
 }
 
+const ATTEMPT_ADVICE = { outcome: "%[var(txn.outcome)]", retry: "%[var(txn.retry)]" };
+const CLOSED_DETAIL =
+  "the client closed its side of the connection, or sent an invalid body, after HAProxy had begun to forward the request";
+
+/** For a backend. HAProxy responds to a half-close with 400, although a node may have the write by then. */
+export const CLOSED_REPLY: string = `http-error status 400 ${reply(problemJson("request-invalid", CLOSED_DETAIL, ATTEMPT_ADVICE))}`;
+
 export const FAILURE_REPLIES: string = FAILURES.map(([status, code, cause]): string => {
-  const advice = { outcome: "%[var(txn.outcome)]", retry: "%[var(txn.retry)]" };
-  const json = problemJson(code, detailOf(cause), advice);
+  const json = problemJson(code, detailOf(cause), ATTEMPT_ADVICE);
   return `http-error status ${status} ${reply(json)}${status === 503 ? " hdr X-Own 503" : ""}`;
 }).join("\n    ");
 

@@ -1,4 +1,4 @@
-import { dnsSteps, resolvesPerRequest } from "./nginx-upstreams.ts";
+import { dnsSteps, hasNamedGroups, resolvesPerRequest } from "./nginx-upstreams.ts";
 import { duration, isName, type ProxySettings } from "./settings.ts";
 
 /** A named location that sends the request to a node. */
@@ -12,16 +12,17 @@ interface Attempt {
 
 const FINAL = ["error_page 502 504 /problem;", "error_page 500 =502 /problem;"];
 
-const retryAt = (name: string): readonly string[] => [
-  `error_page 502 503 504 = @${name};`,
-  "proxy_intercept_errors on;",
-];
-
 /** The locations of a request's attempts. */
 export function nginxAttempts(settings: ProxySettings): string {
   const hasNames = settings.nodes.some(isName);
   const longTimeout = `proxy_read_timeout ${duration(settings.longReadTimeoutMs)};`;
   const at = (attempt: Attempt): string => locationsOf(attempt, settings);
+  const retry = (suffix: string): readonly string[] => [
+    ...(hasNamedGroups(settings)
+      ? [`error_page 502 504 = @again${suffix};`, `error_page 503 = "@\${kv_after_503}${suffix}";`]
+      : [`error_page 502 503 504 = @again${suffix};`]),
+    "proxy_intercept_errors on;",
+  ];
   return `        # ---- first attempt ---------------------------------------------------------------------------
 ${resolvesPerRequest(settings) ? WITHOUT_GROUPS : WITH_GROUPS}
         #
@@ -30,10 +31,10 @@ ${resolvesPerRequest(settings) ? WITHOUT_GROUPS : WITH_GROUPS}
         # proxy_pass without a path passes the raw one on. Named locations keep method, path and body.
 
         # A write ends with its client: nginx closes the connection, so that a hung node drops the write when it resumes.
-        ${at({ name: "write", target: "first", directives: [], onFailure: retryAt("again") })}
+        ${at({ name: "write", target: "first", directives: [], onFailure: retry("") })}
         # A read outlasts its client, because only a timeout makes nginx mark a hung node as down.
-        ${at({ name: "read", target: "first", directives: ["proxy_ignore_client_abort on;"], onFailure: retryAt("again") })}
-        ${at({ name: "long", target: "first", directives: [longTimeout], onFailure: retryAt("again_long") })}
+        ${at({ name: "read", target: "first", directives: ["proxy_ignore_client_abort on;"], onFailure: retry("") })}
+        ${at({ name: "long", target: "first", directives: [longTimeout], onFailure: retry("_long") })}
         # A batch without a write id gets one attempt. Only an address that cannot be reached is skipped.
         ${at({ name: "once", target: "first", directives: [longTimeout, "proxy_next_upstream error;"] })}
 
@@ -62,7 +63,18 @@ function retries(
     ],
   };
   if (resolvesPerRequest(settings)) return [again];
+  const refused: Attempt = {
+    name: `refused${suffix}`,
+    target: "second",
+    directives: timeout,
+    onFailure: [
+      `error_page 502 = @again${suffix};`,
+      `error_page 504 = @back${suffix};`,
+      "error_page 500 =502 /problem;",
+    ],
+  };
   return [
+    ...(hasNamedGroups(settings) ? [refused] : []),
     {
       ...again,
       onFailure: [`error_page 502 504 = @back${suffix};`, "error_page 500 =502 /problem;"],
@@ -114,4 +126,4 @@ const EVERY_ADDRESS = `
         # A name may have addresses on which its node does not listen, so this attempt goes on to the next address
         # after a failed connection. It ends after a node that hangs, because the read timeout is the longer one.
         # nginx never resends a POST or PATCH of which it has sent a byte. It does resend a PUT or DELETE, so
-        # these always carry KV-Attempt: 2 here.`;
+        # these always carry KV-Attempt: 2 in @again.`;

@@ -1,6 +1,7 @@
 import { ERROR_DOCS } from "../../core/error-docs.ts";
 import { ERRORS, type ErrorCode } from "../../core/errors.ts";
 import { alternatives, KEY_METHODS, WRITE_METHODS } from "../../core/key-operations.ts";
+import { hasNamedGroups } from "./nginx-upstreams.ts";
 import { isName, type ProxySettings } from "./settings.ts";
 
 /** The errors that nginx reports itself, with their `detail`. */
@@ -37,7 +38,16 @@ const PROBLEM_ENTRIES = PROBLEMS.map(([code, detail]): string => {
 
 /** The variables that the locations and the access log use. */
 export function nginxMaps(settings: ProxySettings): string {
-  return [REQUEST_MAPS, retryMap(settings), BACK_MAPS, RETRY_BUDGET, "", RESPONSE_MAPS].join("\n");
+  const refusals = hasNamedGroups(settings) ? [REFUSAL_MAP] : [];
+  return [
+    REQUEST_MAPS,
+    retryMap(settings),
+    ...refusals,
+    BACK_MAPS,
+    RETRY_BUDGET,
+    "",
+    RESPONSE_MAPS,
+  ].join("\n");
 }
 
 const REQUEST_MAPS = String.raw`    # ---- request classification ----------------------------------------------------------------------
@@ -123,6 +133,13 @@ function retryMap(settings: ProxySettings): string {
         default $kv_attempt_first;
     }`;
 }
+
+const REFUSAL_MAP = `    # After a 503, these first go to one address unchanged, so that a second rejection still says "not-applied".
+    map $kv_method $kv_after_503 {
+        PUT refused;
+        DELETE refused;
+        default again;
+    }`;
 
 const BACK_MAPS = String.raw`    # Empty if the request returns to its first group. It counts as a retry there unless the second node got no byte.
     map "$upstream_header_time|$upstream_status" $kv_final_status {

@@ -121,3 +121,8 @@ function routeOf(own: ProxiedNode, at: number, ring: readonly ProxiedNode[]): Ro
   const retry = apartFrom(own) ?? own;
   return { name: serverName(at), own, partner: apartFrom(retry), retry };
 }
+
+/** Whether a server in an upstream group may have several addresses. */
+export function hasNamedGroups(settings: ProxySettings): boolean {
+  return settings.nodes.some(isName) && !resolvesPerRequest(settings);
+}

@@ -1,5 +1,7 @@
 // A node that resumes after a pause drops a write only if the write's connection is closed. The real proxy runs in
 // front of stub nodes that never respond to a write with X-Hang.
+import { connect } from "node:net";
+import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { eventually } from "../../support/eventually.ts";
@@ -40,6 +42,14 @@ describeEachProxy("a write at a hung node", (program) => {
     }
     await sleep(READ_TIMEOUT_MS + 300);
     expect(forwarded.filter((each) => "x-hang" in each.headers).length).toBe(WRITES.length);
+  });
+
+  test("is not reported as not applied when its client half-closes", async () => {
+    const { port, forwarded } = await startProxyWithStubs(program, () => "hang");
+    const socket = connect({ port, host: "127.0.0.1" });
+    socket.write(`PUT ${target} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 1\r\n\r\nv`);
+    await eventually(() => expect(forwarded).not.toEqual([]));
+    expect(await text(socket.end())).toMatch(/^$|"outcome":"unknown"/);
   });
 
   test("is closed when the proxy gives up on it", async () => {

@@ -96,6 +96,24 @@ async function expectNoMoreTrafficAt(site: Site, node: StubNode): Promise<void> 
 const portOf = ({ address }: StubNode): number => parseAddress(address).port;
 
 describe.skipIf(!needs("dnsmasq") || !needsOwnHostsFile())("host names", () => {
+  test.skipIf(!needs("nginx")).each(["PUT", "DELETE"])(
+    "nginx resends a %s unmarked after a 503, so that its outcome stays definite",
+    async (method) => {
+      const site = new Site();
+      const nodes = await site.startNodes(["127.0.0.1", "127.0.0.1", "127.0.0.1"]);
+      await site.startProxy(NGINX, {
+        upstreams: nodes.map((node) => `node.test:${portOf(node)}`),
+        hostsFile: "127.0.0.1 node.test",
+      });
+      const from = site.forwarded.length;
+      expect(await site.send(method, { "X-Status": "503" })).toBe(503);
+      expect(site.forwarded.slice(from).map(({ headers }) => headers["kv-attempt"])).toEqual([
+        undefined,
+        undefined,
+      ]);
+    },
+  );
+
   describeEachProxy("one name with two addresses, while the nodes listen on one", (program) => {
     describe.each([
       ["127.0.0.1", "127.0.0.2"],
