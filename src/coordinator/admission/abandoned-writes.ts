@@ -27,7 +27,7 @@ export function checkNotAbandoned(request: {
 }): void {
   if (request.arrival?.isAbandoned !== true) return;
   const detail =
-    "the request was delayed in this node and its client has closed the connection, so it was dropped; retry, and keep the connection open until the response arrives";
+    "the request was dropped because its client has closed the connection, and it may have waited through a recent stall of this node; retry, and keep the connection open until the response arrives";
   const outcome = (request.attempt ?? 1) === 1 ? "not-applied" : "unknown";
   throw new KvError("write-unavailable", detail, { outcome });
 }
