@@ -7,14 +7,17 @@ import { KvError } from "../../../../src/core/errors.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { Repairs } from "../../../../src/node/repair/repairs.ts";
+import { sleep } from "../../../../src/ports/clock.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
+import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 test.for([
   [100, 16],
   [1024 * 1024, 4],
   [3 * 1024 * 1024, 1],
 ] as const)("records of %i bytes are repaired %i at a time", async ([bytes, concurrencyMax]) => {
-  const repairs = new Repairs({ telemetry: new RecordingTelemetry() });
+  const repairs = new Repairs({ clock: { now: () => 0 }, telemetry: new RecordingTelemetry() });
   const keys = Array.from({ length: 100 }, (_, i) =>
     recordKey(DEFAULT_BUCKET, parseKey(utf8(`${i}`))),
   );
@@ -37,7 +40,7 @@ test.for([
 });
 
 test("repair concurrency drops under overload, and recovers when the overload ends", async () => {
-  const repairs = new Repairs({ telemetry: new RecordingTelemetry() });
+  const repairs = new Repairs({ clock: { now: () => 0 }, telemetry: new RecordingTelemetry() });
   const keys = Array.from({ length: 300 }, (_, i) =>
     recordKey(DEFAULT_BUCKET, parseKey(utf8(`${i}`))),
   );
@@ -63,3 +66,35 @@ test("repair concurrency drops under overload, and recovers when the overload en
   expect((await runWith(4)).failed).toBeLessThan(keys.length / 4);
   expect(await runWith(16)).toEqual({ failed: 0, concurrency: 16 });
 });
+
+test.for([
+  ["distant", () => 200, 64],
+  ["short of CPU time", (running: number) => 20 * running, 8],
+] as const)(
+  "repair concurrency follows queueing, not latency: replicas that are %s",
+  async ([, msOf, expected]) => {
+    const time = new VirtualTime({ drain });
+    const clock = time.clock();
+    const repairs = new Repairs({ clock, telemetry: new RecordingTelemetry() });
+    const keys = Array.from({ length: 300 }, (_, i) =>
+      recordKey(DEFAULT_BUCKET, parseKey(utf8(`${i}`))),
+    );
+    let running = 0;
+    const seen: number[] = [];
+    const repair = async (): Promise<number> => {
+      seen.push(++running);
+      await sleep(clock, msOf(running));
+      running -= 1;
+      return 100;
+    };
+    await time.settled(
+      repairs.run(keys, {
+        repair,
+        onFailure: () => expect.unreachable(),
+        isEnded: () => false,
+        atOnceMax: 64,
+      }),
+    );
+    expect(Math.max(...seen.slice(200))).toBe(expected);
+  },
+);
