@@ -160,7 +160,9 @@ function differingClocks(
   { node, members, clockOffsetMaxMs }: ClusterStatus,
   selfReported: ReadonlySet<string>,
 ): Problem[] {
-  return members.flatMap(({ id, clockOffsetMs }) => {
+  return members.flatMap(({ id, clockOffsetMs, state }) => {
+    // A congested link delays one direction more than the other, which looks like an offset.
+    if (state === "suspect") return [];
     if (typeof clockOffsetMs !== "number" || selfReported.has(id)) return [];
     if (Math.abs(clockOffsetMs) <= clockOffsetMaxMs) return [];
     const side = clockOffsetMs > 0 ? "ahead of" : "behind";

@@ -466,6 +466,16 @@ describe("the health assessment", () => {
     expect(problemsAt(500)).toEqual([]);
   });
 
+  test("does not blame the clock of a member behind a congested link", () => {
+    const slow = { state: "suspect", suspectMs: 1_000, clockOffsetMs: 755 };
+    const members = statusOf("n1").members.map((member) =>
+      member.id === "n3" ? { ...member, ...slow } : member,
+    );
+    expect(assessHealth([report("n1", { members })]).problems.map(({ what }) => what)).toEqual([
+      "n1 suspects n3 and queries it last",
+    ]);
+  });
+
   test("reports a node with a wrong clock once, with the impact and the fix", () => {
     const members = statusOf("n1").members.map((member) => ({ ...member, clockOffsetMs: 60_000 }));
     const { problems } = assessHealth([
