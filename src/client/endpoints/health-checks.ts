@@ -8,7 +8,7 @@ const TICK_MS = 50;
 /** The silence before the probes: a minimum, and a multiple of the endpoint's latency. */
 const SUSPECT = { msMin: 100, latencies: 2 };
 /** The silence after a witness has responded. A probe on a new TLS connection takes up to four round trips. */
-const GRACE = { msMin: 150, latencies: 4 };
+const GRACE = { msMin: 150, latencies: 2, roundTrips: 4 };
 /** On a slow link (5 Mbit/s), a probe queues behind the request bodies. */
 const UPLOAD = { bytesPerMs: 625, msMax: 2_000 };
 const WITNESSES_MAX = 2;
@@ -117,8 +117,11 @@ export class HealthChecks {
       if (!isServing(await this.#probe(witness, "/livez"))) return;
       // If all links between the nodes stall, so do the witness's calls.
       hasServingWitness ||= this.#silentMs(witness) < silence.ms / 2;
-      const latencyMs = Math.max(activity.latencyMs, now() - from);
-      const graceMs = Math.max(GRACE.msMin, GRACE.latencies * latencyMs + uploadMs);
+      const expectedMs = Math.max(
+        GRACE.latencies * activity.latencyMs,
+        GRACE.roundTrips * (now() - from),
+      );
+      const graceMs = Math.max(GRACE.msMin, expectedMs + uploadMs);
       silence.ejectAt = Math.min(silence.ejectAt, silence.ms + graceMs);
       decide();
     };
