@@ -13,6 +13,8 @@ export interface Replicas {
   isConnected(node: NodeId): boolean;
   /** Whether the node is likely to respond quickly. A wrong guess costs time, never correctness. */
   isPrompt(node: NodeId): boolean;
+  /** Whether even heartbeats to the node are delayed, as under overload. False for this node. */
+  isCongested(node: NodeId): boolean;
   /**
    * Calls back after each check of the failure detector that finds the node silent or late.
    * @returns the function that unsubscribes

@@ -122,15 +122,23 @@ class Reforward {
     const isPastHalf = clock.now() >= (sentAt + plan.deadline.endsAt) / 2;
     this.#copyToQuorumOf(
       (node) =>
-        replicas.witnessesSilence(node, proposer) || (isPastHalf && replicas.isPrompt(node)),
+        replicas.isPrompt(node) &&
+        !replicas.isCongested(node) &&
+        (isPastHalf || replicas.witnessesSilence(node, proposer)),
     );
   }
 
   onOriginal(response: Response): void {
+    const { proposer } = this.#options;
+    const { replicas } = this.#modules;
     this.#original = response;
-    // The operation would fail now, so slow replicas are worth a try too.
-    if (isUnknown(response))
-      this.#copyToQuorumOf((node) => this.#modules.replicas.isConnected(node));
+    if (isUnknown(response)) {
+      // Overload also ends connections, but not without warning.
+      const hasCrashed = !replicas.isConnected(proposer) && !replicas.isCongested(proposer);
+      this.#copyToQuorumOf(
+        (node) => replicas.isConnected(node) && (hasCrashed || !replicas.isCongested(node)),
+      );
+    }
     this.#decide(response);
   }
 

@@ -15,6 +15,10 @@ import type { NodeId } from "../../core/ids.ts";
 
 /** The weight of the newest round trip in the smoothed one. */
 const ROUND_TRIP_WEIGHT = 0.25;
+/** A peer is congested if its heartbeats take this much longer than they do at best. */
+const CONGESTED_MS = 100;
+/** The best round trip rises by this much per heartbeat, so that it follows a change of route. */
+const ROUND_TRIP_MIN_DRIFT_MS = 0.1;
 /** A disk that commits a batch within this time, on average, is not considered slow. */
 const FAST_BATCH_MS = 50;
 
@@ -78,6 +82,9 @@ export class KnownMember {
   previousLeaseGrantedAt: Instant | undefined;
   /** The smoothed round-trip time of heartbeats on the current connection. */
   roundTripMs: number | undefined;
+  /** For how long this process has been stalled since the latest response. */
+  #ownStallMs = 0;
+  #roundTripMinMs = Number.POSITIVE_INFINITY;
   readonly #options: FailureDetectorOptions;
 
   constructor(options: FailureDetectorOptions) {
@@ -99,6 +106,18 @@ export class KnownMember {
     this.roundTripMs = undefined;
     this.detector = new FailureDetector(this.#options);
     if (wasSuspect && wasBrief) this.detector.beginProbation(now);
+  }
+
+  recordOwnStall(stalledMs: number, now: Instant): void {
+    this.detector.discountStall(stalledMs, now);
+    this.#ownStallMs += stalledMs;
+  }
+
+  /** Whether heartbeats are queueing, in the peer, the network or this node. */
+  get isCongested(): boolean {
+    if (this.roundTripMs === undefined || this.detector.isSilent) return true;
+    const recentMs = Math.max(this.roundTripMs, this.#respondedAt - this.#sentAt);
+    return recentMs + this.#ownStallMs > this.#roundTripMinMs + CONGESTED_MS;
   }
 
   /** Whether the latest heartbeat was sent within the period, and took less than half of it. */
@@ -164,10 +183,12 @@ export class KnownMember {
     }
     this.#hasResponded = true;
     this.response = response;
+    this.#ownStallMs = 0;
     this.#sentAt = sentAt;
     this.#respondedAt = respondedAt;
     this.clock.add({ sentAt, respondedAt, wallMs: response.wallMs });
     const tookMs = respondedAt - sentAt;
+    this.#roundTripMinMs = Math.min(this.#roundTripMinMs + ROUND_TRIP_MIN_DRIFT_MS, tookMs);
     this.roundTripMs ??= tookMs;
     this.roundTripMs += ROUND_TRIP_WEIGHT * (tookMs - this.roundTripMs);
   }

@@ -155,7 +155,7 @@ export class LivenessMonitor {
     const now = clock.now();
     for (const [peer, member] of members) {
       const { roundTripMs, detector } = member;
-      if (pausedMs > 0) detector.discountStall(pausedMs, now);
+      if (pausedMs > 0) member.recordOwnStall(pausedMs, now);
       // Only `evaluate` marks an overdue peer as silent, so comparing with the status before it finds new suspicions.
       const before = detector.status(now);
       const status = member.evaluate(now);

@@ -184,6 +184,10 @@ export class Membership {
     return () => subscribers.take(id);
   }
 
+  isCongested(peer: NodeId): boolean {
+    return this.#members.get(peer)?.isCongested === true;
+  }
+
   /** See `Replicas.witnessesSilence`. */
   witnessesSilence(witness: NodeId, suspect: NodeId): boolean {
     const since = this.#members.get(suspect)?.detector.silentSince;

@@ -61,6 +61,10 @@ export class MemberReplicas implements Replicas {
     return node === this.self || this.#modules.membership.isAtLeast(node, "prompt");
   }
 
+  isCongested(node: NodeId): boolean {
+    return this.#modules.membership.isCongested(node);
+  }
+
   whileSuspect(node: NodeId, onCheck: () => void): () => void {
     return this.#modules.membership.whileSuspect(node, onCheck);
   }

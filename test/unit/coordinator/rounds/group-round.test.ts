@@ -21,6 +21,7 @@ test.each([
     isConnected: () => true,
     isPrompt: () => true,
     canSequence: () => true,
+    isCongested: () => false,
     whileSuspect: () => () => {},
     witnessesSilence: () => false,
     cost: () => 0,

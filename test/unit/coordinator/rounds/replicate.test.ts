@@ -75,6 +75,7 @@ test("the replica that creates a version stores it locally first, so it has a co
         isConnected: () => true,
         isPrompt: () => true,
         canSequence: () => true,
+        isCongested: () => false,
         whileSuspect: () => () => {},
         witnessesSilence: () => false,
         cost: () => 0,

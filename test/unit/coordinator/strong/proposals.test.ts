@@ -185,6 +185,7 @@ class ProposerFixture implements Replicas {
   isPrompt = (): boolean => true;
   whileSuspect = () => (): void => {};
   witnessesSilence = (): boolean => false;
+  isCongested = (): boolean => false;
   canSequence = (): boolean => true;
   cost = (): number => 0;
 

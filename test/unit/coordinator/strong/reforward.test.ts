@@ -168,6 +168,18 @@ test.each([0, 50, 100, 150])(
   },
 );
 
+test.each([
+  ["is not replaced while the others are congested", 2_000, 1],
+  ["is replaced if the others have long been as distant", 200_000, 2],
+])("a silent proposer %s", async (_, slowForMs, count) => {
+  const { cluster, key, n1, n3, forwards } = await openWarm();
+  cluster.deliveryPolicy = () => [65];
+  await cluster.time.advance(slowForMs);
+  cluster.silence([n1]);
+  await cluster.run(Promise.allSettled([n3.put(key, "v")]));
+  expect(forwards()).toHaveLength(count);
+});
+
 test("a proposer whose link fails after each reconnect is avoided until it has been stable for 5 s", async () => {
   const { cluster, key, n1, n2, n3, forwards } = await openWarm();
   const flap = async (): Promise<void> => {
