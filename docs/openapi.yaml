@@ -2221,6 +2221,9 @@ components:
       schema: { const: "*" }
       example: "*"
   headers:
+    Quorate-Peers:
+      description: Present while most members do not respond to the node, so that its requests may hang.
+      schema: { const: silent }
     KV-Request-Id: { required: true, schema: { $ref: "#/components/schemas/RequestId" } }
     Server-Timing:
       description: |
@@ -2695,6 +2698,7 @@ components:
     Live:
       description: The process is running
       headers:
+        Quorate-Peers: { $ref: "#/components/headers/Quorate-Peers" }
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }
@@ -2705,6 +2709,7 @@ components:
     Ready:
       description: The node is ready
       headers:
+        Quorate-Peers: { $ref: "#/components/headers/Quorate-Peers" }
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }
