@@ -26,11 +26,11 @@ export async function open(mode: (typeof MODES)[number], options: VirtualCluster
     n1,
     n2,
     n3,
-    async overwrite(via: VirtualNode, count = BUSY_WRITES): Promise<void> {
+    overwrite: async (via: VirtualNode, count = BUSY_WRITES): Promise<void> => {
       for (let i = 1; i <= count; i++) await cluster.run(via.put(key, `later ${i}`));
     },
     /** The key's values on all replicas together. */
-    async values(): Promise<readonly (string | undefined)[]> {
+    values: async (): Promise<readonly (string | undefined)[]> => {
       await cluster.time.advance(1_000);
       const { siblings, version } = await cluster.run(
         n3.get(key, { r: mode === "strong" ? undefined : 3 }),

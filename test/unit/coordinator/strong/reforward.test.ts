@@ -18,7 +18,7 @@ async function openWarm() {
     ...opened,
     /** @returns the function that lets n1 read the requests that have waited */
     stall: () => hold((_request, { to }) => to === n1.id),
-    async quickly<T>(operation: Promise<T>): Promise<T> {
+    quickly: async <T>(operation: Promise<T>): Promise<T> => {
       const begun = cluster.time.now();
       const result = await cluster.run(operation);
       expect(cluster.time.now() - begun).toBeLessThan(FAILOVER_MS_MAX);
