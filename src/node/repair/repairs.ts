@@ -10,6 +10,8 @@ const AT_ONCE_MAX = 16;
 const QUEUEING_MS_MAX = 50;
 /** Queueing alone lowers the concurrency no further, so that a busy cluster still catches up. */
 const AT_ONCE_QUEUEING_MIN = 8;
+/** After this long without a repair, the measured delays are outdated. A pause between batches is shorter. */
+const RESTART_AFTER_MS = 2_000;
 /**
  * Limits the bytes in flight. Each record takes memory on several nodes, and competes with client writes for the disk.
  */
@@ -54,7 +56,7 @@ export class Repairs {
   #window = Number.POSITIVE_INFINITY;
   /** A second window, as in TCP Vegas: each repair that has queued lowers it by one, and each other one raises it. */
   #delayWindow = AT_ONCE_QUEUEING_MIN;
-  /** In the current run. */
+  #repairedAt = Number.NEGATIVE_INFINITY;
   #fastestMs = Number.POSITIVE_INFINITY;
 
   constructor({
@@ -74,8 +76,10 @@ export class Repairs {
     const { atOnceMax = AT_ONCE_MAX } = job;
     // The window outlives a run, and successes raise it without limit. Cap it, so that a failure has an effect.
     this.#window = Math.min(this.#window, atOnceMax);
-    this.#delayWindow = AT_ONCE_QUEUEING_MIN;
-    this.#fastestMs = Number.POSITIVE_INFINITY;
+    if (this.#clock.now() - this.#repairedAt > RESTART_AFTER_MS) {
+      this.#delayWindow = AT_ONCE_QUEUEING_MIN;
+      this.#fastestMs = Number.POSITIVE_INFINITY;
+    }
     for (const key of keys) {
       if (job.isEnded()) break;
       const one = this.#repair(key, job).finally(() => running.delete(one));
@@ -92,6 +96,7 @@ export class Repairs {
   }
 
   #recordDuration(tookMs: number): void {
+    this.#repairedAt = this.#clock.now();
     this.#fastestMs = Math.min(this.#fastestMs, tookMs);
     const change = tookMs > this.#fastestMs + QUEUEING_MS_MAX ? -1 : 1;
     this.#delayWindow = Math.max(AT_ONCE_QUEUEING_MIN, this.#atOnce + change);
