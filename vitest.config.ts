@@ -42,7 +42,7 @@ const CONFORMANCE_CI = [
 ];
 
 const SIM_QUICK = ["test/sim/{clients,scenario,states,world}/*.test.ts"];
-const SIM_LONG = ["test/sim/{mutants,sim,smoke/interruption,weak-strong}.test.ts"];
+const SIM_LONG = ["test/sim/{mutants,sim,smoke/interruption,weak-strong,year}.test.ts"];
 
 const E2E_QUICK = ["test/e2e/kv/kv.test.ts", "test/jepsen-like/safety.test.ts"];
 /** Outside CI, but able to run two at a time. No wildcards, or a new file would miss CI unnoticed. */
