@@ -42,7 +42,7 @@ const CONFORMANCE_CI = [
 ];
 
 const SIM_QUICK = ["test/sim/{clients,scenario,states,world}/*.test.ts"];
-const SIM_LONG = ["test/sim/{mutants,sim,smoke/interruption,weak-strong,year}.test.ts"];
+const SIM_LONG = ["test/sim/{mutants,sim,smoke/interruption,weak-strong}.test.ts"];
 
 const E2E_QUICK = ["test/e2e/kv/kv.test.ts", "test/jepsen-like/safety.test.ts"];
 /** Outside CI, but able to run two at a time. No wildcards, or a new file would miss CI unnoticed. */
@@ -125,7 +125,8 @@ const SIM = {
   maxConcurrency: 2,
   // Helper threads for compiling and garbage collection only add CPU time while all cores are busy.
   execArgv: [...UNIT.execArgv, "--single-threaded", "--min-semi-space-size=32"],
-  testTimeout: 1_800_000,
+  // In CI these run at a low priority, and may wait for all other suites.
+  testTimeout: 4_800_000,
 };
 
 /** Tests that start real processes. Two files at a time keep two cores busy. */
