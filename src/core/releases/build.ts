@@ -1,2 +1,2 @@
 /** The version of this build; a test holds it equal to package.json's. */
-export const VERSION = "0.8.0";
+export const VERSION = "0.9.0";

@@ -10,7 +10,7 @@ import type { ServedNode } from "../../../src/node/served-node.ts";
 import { StorageError } from "../../../src/ports/storage.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
 import { formerChange, formerPorts, withTimestamps } from "./names.ts";
-import { PREVIOUS_COMMIT, previousRelease, RELEASE_0_5_0 } from "./release.ts";
+import { PREVIOUS_COMMIT, previousRelease, RELEASE_0_5_0, RELEASE_0_7_0 } from "./release.ts";
 
 type OpenArguments = Parameters<Program["open"]>;
 /** Release 0.5.0 calls the cluster configuration `document`. */
@@ -38,12 +38,12 @@ interface PreviousExports {
   readonly StorageError: typeof StorageError;
 }
 
-/** The node of the previous release, or of 0.6.0 or 0.5.0, adapted to run on the same port interfaces as the current one. */
+/** The node of the previous release, or of an earlier one, adapted to run on the same port interfaces as the current one. */
 export async function previousReleaseNode(commit = PREVIOUS_COMMIT): Promise<Program> {
   const path = pathToFileURL(previousRelease(commit).node).href;
   const previous = (await import(path)) as PreviousExports;
   shareErrors(previous);
-  const hasFormerNames = commit !== PREVIOUS_COMMIT;
+  const hasFormerNames = commit !== PREVIOUS_COMMIT && commit !== RELEASE_0_7_0;
   return {
     open: async (options, { clusterConfig, ...modules }) => {
       const { layout } = clusterConfig;

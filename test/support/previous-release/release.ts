@@ -7,8 +7,10 @@ import { needsCommit } from "../needs.ts";
 import { PROJECT } from "../project.ts";
 
 /** The commit of the previous release, whose nodes run in one cluster with those of the current one. */
-export const PREVIOUS_COMMIT = "28874f22";
-export const PREVIOUS_VERSION = "0.7.0";
+export const PREVIOUS_COMMIT = "660da3d7";
+export const PREVIOUS_VERSION = "0.8.0";
+/** The commit of release 0.7.0, for tests of the features that are gated on 0.8.0. */
+export const RELEASE_0_7_0 = "28874f22";
 /** The commit of release 0.6.0, for tests of its leases and of the features that are gated on 0.7.0. */
 export const RELEASE_0_6_0 = "6ab6a233";
 /** The commit of release 0.5.0, for tests of the features that are gated on 0.6.0. */
@@ -66,13 +68,15 @@ export interface ReleaseBuild {
 
 /** Checks that the git history contains the releases above, as `needs` checks for a program. */
 export function needsPreviousReleases(): boolean {
-  return [PREVIOUS_COMMIT, RELEASE_0_6_0, RELEASE_0_5_0].every((commit) => needsCommit(commit));
+  return [PREVIOUS_COMMIT, RELEASE_0_7_0, RELEASE_0_6_0, RELEASE_0_5_0].every((commit) =>
+    needsCommit(commit),
+  );
 }
 
 /** Builds the previous release, or an earlier one, unless the build is cached. */
 export function previousRelease(commit = PREVIOUS_COMMIT): ReleaseBuild {
   const folder = join(CACHE, `${commit}-${SETTINGS_HASH}`);
-  const isRecent = commit === PREVIOUS_COMMIT || commit === RELEASE_0_6_0;
+  const isRecent = [PREVIOUS_COMMIT, RELEASE_0_7_0, RELEASE_0_6_0].includes(commit);
   const module = isRecent ? NODE_MODULE : NODE_MODULE_0_5_0;
   if (!existsSync(folder)) buildCommit(commit, folder, module);
   return {

@@ -40,7 +40,7 @@ const NGINX_CONF = read("nginx.conf");
 const HAPROXY_CFG = read("deploy/haproxy/haproxy.cfg");
 const DOCKERFILE = read("Dockerfile");
 
-const NODES = Object.entries(SERVICES).filter(([, service]) => service.image === "quorate:0.8.0");
+const NODES = Object.entries(SERVICES).filter(([, service]) => service.image === "quorate:0.9.0");
 
 function serviceNamed(name: string): Service {
   const service = SERVICES[name];

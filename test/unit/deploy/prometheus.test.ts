@@ -121,7 +121,7 @@ test("Prometheus scrapes exactly the nodes of docker-compose.yml", () => {
     readonly services: Readonly<Record<string, { image?: string; expose?: readonly string[] }>>;
   };
   const nodes = Object.entries(compose.services).filter(
-    ([, { image }]) => image === "quorate:0.8.0",
+    ([, { image }]) => image === "quorate:0.9.0",
   );
   const job = jobs.find(({ job_name: name }) => name === "quorate");
   expect(job?.static_configs.flatMap(({ targets }) => targets)).toEqual(
