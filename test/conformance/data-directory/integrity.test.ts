@@ -8,17 +8,20 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   appendFileSync,
   truncateSync,
   utimesSync,
   writeFileSync,
 } from "node:fs";
+import { open as openFile, type FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 import { Level } from "level";
-import { beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { latin1Text, utf8 } from "../../../src/core/encoding/bytes.ts";
 import type { CheckedStorage } from "../../../src/node/io/level/checked-storage.ts";
 import { openDatabase } from "../../../src/node/io/level/database.ts";
+import { readLog } from "../../../src/node/io/level/format/log-file.ts";
 import { checkAtStartup } from "../../../src/node/io/level/integrity/startup-check.ts";
 import {
   HOLD_AFTER_MS,
@@ -50,7 +53,7 @@ beforeEach(() => {
   reported = [];
 });
 
-function open(options = {}): Promise<CheckedStorage> {
+function open(options = {}, modules = {}): Promise<CheckedStorage> {
   return openDatabase(
     { data, salvage: false, ...options },
     {
@@ -59,6 +62,7 @@ function open(options = {}): Promise<CheckedStorage> {
       onDamage: (error) => void reported.push(error),
       ownership: () => Promise.resolve("own"),
       copyRecords: () => Promise.resolve({}),
+      ...modules,
     },
   );
 }
@@ -141,10 +145,10 @@ describe("the write-ahead log", () => {
     expect(await opensWithoutSalvage()).toBe(false);
   });
 
-  test("is damaged by a flipped bit even if a power cut has taken the witness", async () => {
+  test.each([["payload", 1_000], ["length", 5], ["type", 6]])("is damaged by a flipped bit in a %s even if a power cut has taken the witness", async (_field, at) => {
     await run((storage) => write(storage, 10));
     rmSync(join(db, "SYNCED"));
-    flip(log(), 1_000);
+    flip(log(), at);
     expect(await verdict()).toBe("damaged");
   });
 
@@ -157,6 +161,38 @@ describe("the write-ahead log", () => {
     expect(await verdict()).toBe("passed");
     truncateSync(log(), 0);
     expect(await verdict()).toBe("damaged");
+  });
+
+  test("does not yield a record from inside a value to which a damaged length points", async () => {
+    await run((storage) => write(storage, 1));
+    const record = readFileSync(log());
+    await run(async (storage) => {
+      await storage.batch([{ key: utf8("stored log"), value: record }], { sync: true });
+      await storage.batch([{ key: utf8("next"), value: utf8("v") }], { sync: true });
+    });
+    const content = readFileSync(log());
+    content.writeUInt16LE(content.indexOf(record) - 7, 4);
+    writeFileSync(log(), content);
+    const payloads: string[] = [];
+    await readLog(log(), ({ payload }) => void payloads.push(latin1Text(payload)));
+    expect(payloads).toEqual([expect.stringContaining("next")]);
+  });
+
+  test("has its name fsynced, once, before its first fsynced write is acknowledged", async () => {
+    const handle = await openFile(data);
+    await handle.close();
+    await run(async (storage) => {
+      await write(storage, 1);
+      await storage.flush();
+      const sync = vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, "sync");
+      onTestFinished(() => sync.mockRestore());
+      await write(storage, 1, { sync: false });
+      for (const batches of [1, 3]) {
+        await write(storage, batches);
+        expect(sync).toHaveBeenCalledTimes(1);
+      }
+      expect((await (sync.mock.contexts[0] as FileHandle).stat()).ino).toBe(statSync(db).ino);
+    });
   });
 
   test("is checked before a reopen replays it", async () => {
@@ -212,6 +248,78 @@ describe("the write-ahead log", () => {
     await earlierRelease.put("k", "v");
     await earlierRelease.close();
     expect(await opensWithoutSalvage()).toBe(true);
+  });
+});
+
+describe.each([
+  ["open", (path: string) => symlinkSync("nowhere", path)],
+  ["read to its end", (path: string, content: Buffer) => writeFileSync(path, content.subarray(0, 600))],
+])("a log that LevelDB cannot %s", (_what, replace) => {
+  type Native = Record<"_open" | "_getMany", (options: { errorIfExists?: boolean }) => Promise<void>>;
+  const native = Level.prototype as unknown as Native;
+  const keys = ["k0", "k1", "k4"].map((key) => utf8(key));
+
+  /** The file is intact for every check that precedes LevelDB's next open. */
+  function failAtNextOpen(path: string): void {
+    const original = native["_open"];
+    const spy = vi.spyOn(native, "_open").mockImplementation(function (this: Native, options) {
+      const isLockProbe = options.errorIfExists === true;
+      if (!isLockProbe) {
+        spy.mockRestore();
+        const content = readFileSync(path);
+        rmSync(path);
+        replace(path, content);
+      }
+      return original.call(this, options);
+    });
+  }
+
+  /** Overwrites and deletes keys of a table. */
+  async function change(storage: Storage): Promise<unknown> {
+    await write(storage, 5);
+    await storage.batch([{ key: utf8("k1"), value: undefined }], { sync: true });
+    return storage.getMany(keys);
+  }
+
+  beforeEach(fillTable);
+
+  test("loses nothing at a start", async () => {
+    let expected: unknown;
+    await run(async (storage) => (expected = await change(storage)));
+    failAtNextOpen(log());
+    await run(async (storage) => expect(await storage.getMany(keys)).toEqual(expected));
+  });
+
+  test("loses nothing at a reopen", () =>
+    run(async (storage) => {
+      const expected = await change(storage);
+      failAtNextOpen(log());
+      await storage.reopen();
+      expect(await storage.getMany(keys)).toEqual(expected);
+    }));
+
+  test("loses nothing, and undoes nothing, if a later log is replayed", async () => {
+    const storage = await open();
+    await change(storage);
+    const older = log();
+    const beforeFlush = [older, manifest()].map((path) => [path, readFileSync(path)] as const);
+    await storage.flush();
+    await write(storage, 1);
+    const expected = await storage.getMany(keys);
+    await storage.close();
+    for (const [path, content] of beforeFlush) writeFileSync(path, content);
+    failAtNextOpen(older);
+    await run(async (reopened) => expect(await reopened.getMany(keys)).toEqual(expected));
+  });
+
+  test("counts as lost data if its entries cannot be restored", async () => {
+    await run(change);
+    failAtNextOpen(log());
+    const lookup = vi.spyOn(native, "_getMany").mockRejectedValueOnce(new Error("I/O error"));
+    onTestFinished(() => lookup.mockRestore());
+    const copyRecords = vi.fn<() => Promise<object>>().mockResolvedValue({});
+    await (await open({}, { copyRecords })).close();
+    expect(copyRecords).toHaveBeenCalledWith(expect.objectContaining({ hasAllWrites: false }));
   });
 });
 

@@ -1,9 +1,10 @@
 // Databases as releases up to 0.7.0 could leave them: plain LevelDB compacts under a snapshot, and splits the versions of
 // a key over two tables. Compacting only the first of those then moves the newer version below the older.
-import { readdir, readFile, writeFile } from "node:fs/promises";
+import { readdir, readFile, rename, rm, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { Level } from "level";
 import { expect, test } from "vitest";
+import { readManifest } from "../../../src/node/io/level/format/manifest.ts";
 import { LevelStorage } from "../../../src/node/io/level/level-storage.ts";
 import { findMisorderedKeys } from "../../../src/node/io/level/misordered-keys.ts";
 import { seededBytes, splitKeys, tablesByLevel } from "../../support/leveldb.ts";
@@ -101,6 +102,30 @@ test("the repair keeps a newer version that is only in the write-ahead log", asy
     await db.put(KEY, Buffer.from("logged"));
   });
   expect(await openAndGet(path)).toEqual(Buffer.from("logged"));
+});
+
+test("an interrupted search resumes, with the keys that it had found", async () => {
+  const path = temporaryFolder();
+  await withPlain(path, async (db) => {
+    await shadow(db, undefined);
+    for (const key of ["z1", "z2", "z3"]) {
+      await db.put(key, OLD);
+      await flush(db);
+    }
+  });
+  const { places } = await readManifest(path);
+  const tableFrom = (key: string): string => {
+    const [number] = [...places].find(([, { first }]) => first === key) ?? [];
+    return join(path, `${String(number).padStart(6, "0")}.ldb`);
+  };
+  const last = tableFrom("z3");
+  await rename(last, `${last}.aside`);
+  await symlink(last, last);
+  await expect(findMisorderedKeys(path, undefined)).rejects.toMatchObject({ code: "ELOOP" });
+  await rename(`${last}.aside`, last);
+  // A search from the beginning would miss this table.
+  await rm(tableFrom("a"));
+  expect((await findMisorderedKeys(path, undefined))?.map((key) => Buffer.from(key).toString())).toEqual([KEY]);
 });
 
 test("the tables are searched once, also across a reopen, and again after another release has opened them", async () => {

@@ -23,6 +23,7 @@ import { systemRng } from "../system-rng.ts";
 import { orDamage } from "./format/files.ts";
 import { readManifest } from "./format/manifest.ts";
 import { findLogDamage } from "./integrity/log-check.ts";
+import { LostLogError } from "./integrity/log-replay.ts";
 import type { CheckedTables } from "./integrity/startup-check.ts";
 import { SyncWitness } from "./integrity/sync-witness.ts";
 import { TableVerifier } from "./integrity/table-verifier.ts";
@@ -160,12 +161,12 @@ export class CheckedStorage implements Storage {
       if (this.#fatalError !== undefined) throw this.#fatalError;
       try {
         await this.#level.batch(writes, options);
+        if (!this.#isLogTorn) await this.#witness.written(options);
       } catch (error) {
         this.#isLogTorn = true;
-        throw error;
+        throw storageError(error);
       }
       this.#growthCheck.wake(this.#growthCheckMs);
-      if (!this.#isLogTorn) await this.#witness.written(options);
     });
   }
 
@@ -220,7 +221,10 @@ export class CheckedStorage implements Storage {
       throw storageError(error);
     }
     if (this.#fatalError !== undefined) throw this.#fatalError;
-    await this.#level.reopen();
+    await this.#level.reopen().catch((error: unknown) => {
+      if (error instanceof LostLogError) this.#failWith(error);
+      throw error;
+    });
     this.#isLogTorn = false;
   }
 

@@ -10,6 +10,7 @@ import {
   type StorageReader,
 } from "../../../ports/storage.ts";
 import { CheckedStorage, type CheckedStorageModules } from "./checked-storage.ts";
+import { LostLogError } from "./integrity/log-replay.ts";
 import {
   checkAtStartup,
   hasAllWrites,
@@ -31,7 +32,7 @@ const DATABASE = "db";
  * A file beside the database: as long as it exists, the database must be salvaged before it is used. Its content is:
  *
  * - "startup": the startup check found the damage, so it is visible in the database's files.
- * - empty: a running node found it, and it may have left no trace in the files.
+ * - empty: it was found after LevelDB had opened, and may have left no trace in the files.
  * - "in parts": release 0.7.0 asked for its own kind of salvage.
  */
 const MARKER = "salvage";
@@ -166,7 +167,7 @@ async function openOrSalvage(
       // The files also look inconsistent if another process has opened them during the check.
       await refuseIfInUse(path);
       telemetry.log.error({ damage: opened }, "the database is damaged; it is being salvaged");
-      await writeMarker(data, FOUND_AT_STARTUP);
+      if (!(await has(MARKER))) await writeMarker(data, FOUND_AT_STARTUP);
     }
     await refuseIfTooManyKept(data);
     await rename(path, join(data, DAMAGED));
@@ -249,8 +250,9 @@ async function openUnlessDamaged(
   } catch (error) {
     // Only a damaged database is salvaged: copying does not help against a failing disk.
     const isDamage = error instanceof KvError && storageErrorKind(error.cause) === "corruption";
-    if (isDamage) return error.message;
-    throw error;
+    if (!isDamage) throw error;
+    if (error.cause instanceof LostLogError) await markForSalvage(options.data);
+    return error.message;
   }
 }
 

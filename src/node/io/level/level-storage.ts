@@ -22,6 +22,7 @@ import { systemClock } from "../system-clock.ts";
 import { FileReaper } from "./file-reaper.ts";
 import { logsIn } from "./format/files.ts";
 import { readGarbage, writeGarbage } from "./garbage-file.ts";
+import { LogReplay } from "./integrity/log-replay.ts";
 import { KeyFilter, type KeyBits } from "./key-filter.ts";
 import { KeyFilterSaver, loadKeyFilter } from "./key-filter-file.ts";
 import { ENDING_CODES, isLocked, storageError } from "./level-errors.ts";
@@ -86,6 +87,7 @@ interface LevelStorageModules {
  * - `WriteThrottle` slows writes down gradually when compactions fall behind.
  * - `RangeCompactor` frees the space of deleted records.
  * - `FileReaper` keeps the deletion of large files from blocking reads and writes.
+ * - `LogReplay` restores the log entries that LevelDB skips at an open.
  * - `Reopener` closes and opens LevelDB, to recover from a failed write or to change the table size.
  */
 export class LevelStorage implements Storage {
@@ -161,6 +163,7 @@ export class LevelStorage implements Storage {
         gate: this.#gate,
         tableBytes: () => this.stats().tableBytes,
         isOrdered: () => this.#isOrdered,
+        onReplayed: (keys) => logReplayed(telemetry, keys),
         onReopened: () => {
           this.#hasFailedWrite = false;
           this.#filterSaver.checkForNewLogSoon();
@@ -175,6 +178,7 @@ export class LevelStorage implements Storage {
     limits: StorageLimits = {},
     modules: LevelStorageModules = {},
   ): Promise<LevelStorage> {
+    const replay = new LogReplay(path);
     try {
       await makePrivateFolder(path);
       await checkCurrentFile(path);
@@ -182,6 +186,7 @@ export class LevelStorage implements Storage {
       const misordered = await findMisorderedKeys(path, modules.telemetry);
       const options = levelOptions(limits, await diskUsageAt(path));
       const bits = await loadKeyFilter(path, options.keyFilterBytes);
+      await replay.hold();
       const db = new Level<Uint8Array, Uint8Array>(path, {
         ...options,
         keyEncoding: "buffer",
@@ -189,7 +194,7 @@ export class LevelStorage implements Storage {
       });
       await db.open();
       const storage = new LevelStorage(path, db, { ...limits, ...options, bits }, modules);
-      await storage.#syncAndRepair(misordered, modules).catch(async (error: unknown) => {
+      await storage.#syncAndRepair(replay, misordered, modules).catch(async (error: unknown) => {
         await storage.close();
         throw error;
       });
@@ -207,19 +212,28 @@ export class LevelStorage implements Storage {
         {},
         { cause },
       );
+    } finally {
+      await replay.close();
     }
   }
 
   /**
-   * Makes the opened database durable, and repairs its misordered keys before anything else writes.
+   * Makes the opened database durable, and repairs its skipped log entries and misordered keys before anything else writes.
    *
    * @param misordered the keys whose lookup may return an overwritten version; undefined if damage prevented the search
    */
   async #syncAndRepair(
+    replay: LogReplay,
     misordered: readonly Uint8Array[] | undefined,
     { telemetry }: LevelStorageModules,
   ): Promise<void> {
-    const repairs = await repairWritesFor(this.#db, misordered ?? []);
+    let repairs = await repairWritesFor(this.#db, misordered ?? []);
+    await replay.complete(this.#db, async (skipped) => {
+      // The repairs were read without the skipped entries, so they must not follow them.
+      await this.batch([...repairs, ...skipped], { sync: true });
+      repairs = [];
+      logReplayed(telemetry, skipped.length);
+    });
     // LevelDB has just renamed CURRENT into place, and does not fsync the directory after that.
     await syncDirectory(this.#path);
     if (repairs.length > 0) {
@@ -460,6 +474,10 @@ export class LevelStorage implements Storage {
   #reserveBytes(writeBuffers: number): number {
     return Math.min(writeBuffers * this.#writeBufferBytes, this.stats().tableBytes);
   }
+}
+
+function logReplayed(telemetry: Telemetry | undefined, keys: number): void {
+  telemetry?.log.warn({ keys }, "restored log entries that LevelDB had skipped");
 }
 
 export async function diskUsageAt(path: string): Promise<DiskUsage> {

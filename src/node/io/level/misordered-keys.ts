@@ -3,7 +3,7 @@
 // below an older one, so that a lookup returns an overwritten or deleted value. The fault needs a snapshot that is
 // older than a table's entries. `SnapshotGate` prevents that, but releases up to 0.7.0 had no gate. See
 // docs/design/016-leveldb.md.
-import { readFile, writeFile } from "node:fs/promises";
+import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Level } from "level";
 import { latin1 } from "../../../core/encoding/bytes.ts";
@@ -21,8 +21,18 @@ import { openIterators } from "./snapshot-gate.ts";
  * open, so the copy is outdated as soon as an earlier release has opened the database, as in a rollback.
  */
 const ORDERED = "ORDERED";
+/** Exists during a search, with its {@link Checkpoint}, so that a start that is stopped does not begin again. */
+export const ORDERING = "ORDERING";
 /** The search logs its progress each time it has read this much. */
 const PROGRESS_BYTES = 1024 ** 3;
+
+interface Checkpoint {
+  /** The content of `CURRENT`. The tables stay the same until LevelDB opens, which changes it. */
+  readonly current: string;
+  /** All lower keys have been checked. */
+  readonly from: string;
+  readonly found: readonly string[];
+}
 
 /** Call this after each open of a database that has no misordered key. A failure only repeats the search. */
 export async function markOrdered(database: string): Promise<void> {
@@ -44,8 +54,8 @@ export async function findMisorderedKeys(
   telemetry: Telemetry | undefined,
 ): Promise<readonly Uint8Array[] | undefined> {
   const isMarked = (await textOf(database, ORDERED)) === (await textOf(database, "CURRENT"));
-  if (isMarked) return [];
-  const keys = await orDamage(search(database, telemetry));
+  const keys = isMarked ? [] : await orDamage(search(database, telemetry));
+  await rm(join(database, ORDERING), { force: true });
   // The search handles keys as Latin-1 text, so that `<` and `Set` work on them. `latin1` turns them back into bytes.
   return keys instanceof DecodeError ? undefined : keys.map(latin1);
 }
@@ -80,10 +90,20 @@ function textOf(database: string, name: string): Promise<string> {
   });
 }
 
+async function readCheckpoint(database: string): Promise<Checkpoint> {
+  const current = await textOf(database, "CURRENT");
+  const saved = await readFile(join(database, ORDERING), "utf8")
+    .then<Checkpoint>(JSON.parse)
+    .catch(() => undefined);
+  return saved?.current === current ? saved : { current, from: "", found: [] };
+}
+
 async function search(database: string, telemetry: Telemetry | undefined): Promise<string[]> {
-  const { places, tables: sizes } = await readManifest(database);
+  const { places: all, tables: sizes } = await readManifest(database);
+  const start = await readCheckpoint(database);
+  const places = new Map([...all].filter(([, { last }]) => last >= start.from));
   const names = await filesIn(database, "table");
-  const bytes = [...sizes.values()].reduce((sum, size) => sum + size, 0);
+  const bytes = [...places.keys()].reduce((sum, table) => sum + (sizes.get(table) ?? 0), 0);
   const report = (readBytes: number): void =>
     telemetry?.log.info({ readBytes, bytes }, "checking the tables of an earlier release, once");
   report(0);
@@ -105,7 +125,9 @@ async function search(database: string, telemetry: Telemetry | undefined): Promi
   }
   const runs = inLookupOrder(places).map(read);
   try {
-    return await misorderedIn(runs);
+    return await misorderedIn(runs, start, (checkpoint) =>
+      writeFile(join(database, ORDERING), JSON.stringify(checkpoint)).catch(() => {}),
+    );
   } finally {
     await Promise.all(runs.map((run) => run.return(undefined)));
   }
@@ -143,10 +165,10 @@ interface Cursor {
 }
 
 /** Merges the runs by key. Of the entries of one key, the one that a lookup finds comes first. */
-async function misorderedIn(runs: readonly AsyncIterator<Chunk>[]): Promise<string[]> {
+async function misorderedIn(runs: readonly AsyncIterator<Chunk>[], start: Checkpoint, save: (checkpoint: Checkpoint) => Promise<void>): Promise<string[]> {
   const cursors: Cursor[] = runs.map((run) => ({ run, chunk: { table: 0, entries: [] }, at: 0 }));
   for (const cursor of cursors) await refill(cursor);
-  const keys = new Set<string>();
+  const keys = new Set(start.found);
   // The version of the current key that a lookup returns.
   let found: { entry: Entry; cursor: Cursor; table: number } | undefined;
   for (;;) {
@@ -158,9 +180,12 @@ async function misorderedIn(runs: readonly AsyncIterator<Chunk>[]): Promise<stri
     // One level has versions of the key in two tables, and a compaction may move only the newer one down.
     const isSplit = cursor === found.cursor && table !== found.table;
     const isHiddenByOlder = entry.sequence > found.entry.sequence;
-    if (isSplit || isHiddenByOlder) keys.add(entry.key);
+    const isUnchecked = entry.key >= start.from;
+    if (isUnchecked && (isSplit || isHiddenByOlder)) keys.add(entry.key);
     cursor.at += 1;
-    if (cursor.at === entries.length) await refill(cursor);
+    if (cursor.at < entries.length) continue;
+    await refill(cursor);
+    if (isUnchecked && cursor.chunk.table !== table) await save({ ...start, from: entry.key, found: [...keys] });
   }
 }
 

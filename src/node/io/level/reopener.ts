@@ -1,8 +1,10 @@
 import { rm, writeFile } from "node:fs/promises";
 import type { Level } from "level";
+import type { StorageWrite } from "../../../ports/storage.ts";
 import { sizeOfFiles } from "../files/size-of-files.ts";
 import { syncDirectory } from "../files/sync-directory.ts";
 import { logsIn } from "./format/files.ts";
+import { LogReplay } from "./integrity/log-replay.ts";
 import { storageError } from "./level-errors.ts";
 import { hasOutgrown, tableBytesFor } from "./level-options.ts";
 import { markOrdered } from "./misordered-keys.ts";
@@ -25,6 +27,8 @@ interface ReopenerModules {
   readonly tableBytes: () => number;
   /** Whether the database is known to have no misordered key (misordered-keys.ts). */
   readonly isOrdered: () => boolean;
+  /** Called if LevelDB had skipped log entries, with the number of keys that were restored. */
+  readonly onReplayed: (keys: number) => void;
   /** Called after a successful reopen, before the waiting reads and writes continue. */
   readonly onReopened: () => void;
 }
@@ -135,9 +139,31 @@ export class Reopener {
     const maxFileSize = tableBytesFor(tableBytes(), this.#writeBufferSize);
     this.#isUsable = false;
     await db.close();
-    await db.open({ maxFileSize });
+    const replay = new LogReplay(this.#path);
+    try {
+      await replay.hold();
+      await db.open({ maxFileSize });
+      await replay.complete(db, (skipped) => this.#restore(skipped));
+    } catch (error) {
+      // The waiting reads must not see a database that lacks acknowledged writes.
+      await db.close();
+      throw error;
+    } finally {
+      await replay.close();
+    }
     this.#maxFileSize = maxFileSize;
     await syncDirectory(this.#path);
     this.#isUsable = true;
+  }
+
+  /** Bypasses `LevelStorage`, whose writes wait for this reopen. Its key filter has these keys already. */
+  async #restore(skipped: readonly StorageWrite[]): Promise<void> {
+    const batch = this.#modules.db.batch();
+    for (const { key, value } of skipped) {
+      if (value === undefined) batch.del(key);
+      else batch.put(key, value);
+    }
+    await batch.write({ sync: true });
+    this.#modules.onReplayed(skipped.length);
   }
 }

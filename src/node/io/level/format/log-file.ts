@@ -1,6 +1,6 @@
 // The format of the write-ahead log and the manifest: `doc/log_format.md` and `db/write_batch.cc` in google/leveldb.
 // The node reads these files itself, for example to verify and salvage them, since LevelDB skips some damage silently.
-import { open } from "node:fs/promises";
+import { open, type FileHandle } from "node:fs/promises";
 import { latin1Text } from "../../../../core/encoding/bytes.ts";
 import { ByteReader } from "../../../../core/encoding/codec.ts";
 import { maskedCrc32c } from "./crc32c.ts";
@@ -31,6 +31,14 @@ export interface LogRecord {
 export async function readLog(path: string, visit: (record: LogRecord) => void): Promise<number> {
   const file = await open(path, "r");
   try {
+    return await readOpenLog(file, visit);
+  } finally {
+    await file.close();
+  }
+}
+
+/** As {@link readLog}, for a file that may have been deleted since it was opened. */
+export async function readOpenLog(file: FileHandle, visit: (record: LogRecord) => void): Promise<number> {
     const { size } = await file.stat();
     const state: ReadState = { fragments: [], isAfterGap: false };
     for (let offset = 0; offset < size; offset += READ_BYTES) {
@@ -41,9 +49,6 @@ export async function readLog(path: string, visit: (record: LogRecord) => void):
       }
     }
     return size;
-  } finally {
-    await file.close();
-  }
 }
 
 interface ReadState {
@@ -54,13 +59,9 @@ interface ReadState {
 
 /** Updates `state`, which carries an unfinished record and the gap flag to the next block. */
 function* recordsEndingIn(block: Buffer, offset: number, state: ReadState): Generator<LogRecord> {
-  // If a length is damaged, the following checksums fail until the next block begins.
   for (let start = 0, end = 0; start + HEADER_BYTES <= block.length; start = end) {
-    end = start + HEADER_BYTES + block.readUInt16LE(start + 4);
-    // The checksum covers the type, which is the header's last byte, and the payload.
-    const isIntact =
-      end <= block.length &&
-      block.readUInt32LE(start) === maskedCrc32c(block, start + HEADER_BYTES - 1, end);
+    const isIntact = isIntactAt(block, start);
+    end = isIntact ? statedEnd(block, start) : endOfDamaged(block, start);
     const type = block[start + HEADER_BYTES - 1];
     const isFirst = type === FULL || type === FIRST;
     const expectsFirst = state.fragments.length === 0;
@@ -82,6 +83,43 @@ function* recordsEndingIn(block: Buffer, offset: number, state: ReadState): Gene
       yield { payload, end: offset + end, isAfterGap: state.isAfterGap };
     }
   }
+}
+
+function statedEnd(block: Buffer, start: number): number {
+  return start + HEADER_BYTES + block.readUInt16LE(start + 4);
+}
+
+function hasHeaderAt(block: Buffer, start: number): boolean {
+  const type = block[start + HEADER_BYTES - 1] ?? 0;
+  return type >= FULL && type <= LAST;
+}
+
+/** The checksum covers the type, which is the header's last byte, and the payload, but not the length. */
+function matchesChecksum(block: Buffer, start: number, end: number): boolean {
+  return end <= block.length && block.readUInt32LE(start) === maskedCrc32c(block, start + HEADER_BYTES - 1, end);
+}
+
+function isIntactAt(block: Buffer, start: number): boolean {
+  return hasHeaderAt(block, start) && matchesChecksum(block, start, statedEnd(block, start));
+}
+
+/**
+ * Where to continue after a damaged fragment. A wrong length would skip intact records, or lead into a user's value,
+ * which may look like a record. If the length is what is damaged, the checksum finds the true end. Otherwise the length
+ * counts only if it leads straight to an intact fragment, and else the rest of the block is skipped, as LevelDB does.
+ */
+function endOfDamaged(block: Buffer, start: number): number {
+  for (let end = start + HEADER_BYTES; end <= block.length; end++) {
+    const isBoundary = end + HEADER_BYTES > block.length || isIntactAt(block, end);
+    if (isBoundary && matchesChecksum(block, start, end)) return end;
+  }
+  const end = statedEnd(block, start);
+  return isIntactAt(block, end) ? end : block.length;
+}
+
+/** The sequence number of the last entry in a record of the write-ahead log. */
+export function lastSequenceOf(batch: Buffer): number {
+  return Number(batch.readBigUInt64LE(0)) + batch.readUInt32LE(8) - 1;
 }
 
 /**

@@ -29,6 +29,8 @@ export interface Manifest {
   readonly path: string;
   /** The oldest log whose entries are not in tables yet; 0 while the database is being created. */
   readonly logNumber: number;
+  /** The sequence number of the newest entry, in a table or a log, when the last record was written. */
+  readonly lastSequence: number;
   /** The sizes of the live tables, by number. */
   readonly tables: ReadonlyMap<number, number>;
   readonly places: ReadonlyMap<number, TablePlace>;
@@ -48,6 +50,7 @@ export async function readManifest(database: string, file?: string): Promise<Man
   const tables = new Map<number, number>();
   const places = new Map<number, TablePlace>();
   let logNumber: number | undefined;
+  let lastSequence = 0;
   let intactBytes = 0;
   const size = await readLog(path, ({ payload, end, isAfterGap }) => {
     // Each edit builds on the earlier ones, so those after a damaged part cannot be applied.
@@ -63,17 +66,28 @@ export async function readManifest(database: string, file?: string): Promise<Man
       places.set(number, place);
     }
     logNumber = edit.logNumber ?? logNumber;
+    lastSequence = edit.lastSequence ?? lastSequence;
     intactBytes = end;
   });
   if (logNumber === undefined) throw new DecodeError("its first records are not intact");
   const tornAt = intactBytes < size ? intactBytes : undefined;
-  return { path, logNumber, tables, places, tornAt };
+  return { path, logNumber, lastSequence, tables, places, tornAt };
 }
 
 interface Edit {
   logNumber?: number;
+  lastSequence?: number;
   readonly deleted: number[];
   readonly added: (readonly [number: number, bytes: number, place: TablePlace])[];
+}
+
+/** Rounds a value above 2^53, which `reader.varint` would reject. */
+function wideVarint(reader: ByteReader): number {
+  for (let value = 0, scale = 1; ; scale *= 0x80) {
+    const byte = reader.u8();
+    value += (byte & 0x7f) * scale;
+    if (byte < 0x80) return value;
+  }
 }
 
 function parseEdit(payload: Uint8Array): Edit {
@@ -92,11 +106,12 @@ function parseEdit(payload: Uint8Array): Edit {
       case TAGS.logNumber:
         edit.logNumber = reader.varint();
         break;
-      case TAGS.nextFileNumber:
       case TAGS.lastSequence:
+        edit.lastSequence = wideVarint(reader);
+        break;
+      case TAGS.nextFileNumber:
       case TAGS.previousLogNumber:
-        // Skips a varint, whose last byte is below 0x80. `reader.varint` would reject a value above 2^53.
-        while (reader.u8() >= 0x80);
+        wideVarint(reader);
         break;
       case TAGS.compactPointer:
         skipLevel();

@@ -2,9 +2,11 @@ import { appendFile, readdir, readFile, rm, stat, truncate } from "node:fs/promi
 import { join } from "node:path";
 import { DecodeError } from "../../../../core/encoding/codec.ts";
 import type { Telemetry } from "../../../../ports/telemetry.ts";
+import { exists } from "../../files/exists.ts";
 import { sizeOfFiles } from "../../files/size-of-files.ts";
 import { filesIn, orDamage } from "../format/files.ts";
 import { readManifest, type Manifest } from "../format/manifest.ts";
+import { ORDERING } from "../misordered-keys.ts";
 import { findTableDamage, HeldTables } from "./held-tables.ts";
 import { findLogDamage } from "./log-check.ts";
 import { removeSyncWitness } from "./sync-witness.ts";
@@ -62,6 +64,8 @@ export async function checkAtStartup(
   const heldDamage = await held.releaseDeleted(manifest);
   if (heldDamage !== undefined) return damaged(heldDamage);
 
+  // The last run was stopped before LevelDB opened, so no table made it crash.
+  if (await exists(join(database, ORDERING))) await resetUnverifiedRuns(database);
   const isCrashLoop = (await sizeOfFiles(database, [UNVERIFIED_RUNS])) >= UNVERIFIED_RUNS_MAX;
   if (isCrashLoop)
     log.warn({}, "the last runs crashed early; verifying all tables before the start");

@@ -2,6 +2,7 @@ import { constants, statSync, writeSync } from "node:fs";
 import { open, readFile, rm, type FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 import { DecodeError } from "../../../../core/encoding/codec.ts";
+import { syncDirectory } from "../../files/sync-directory.ts";
 import { maskedCrc32c } from "../format/crc32c.ts";
 import { filesIn, orDamage } from "../format/files.ts";
 
@@ -26,15 +27,21 @@ const FILE_BYTES = CHECKSUM_AT + 4;
  * is shorter than its claim, and a shorter one is damaged. The claim is written after the fsync and before the batch is
  * acknowledged. It is fsynced only on `close`: after a crash of the process it is exact, and after a power cut it may
  * be too low. A low claim is never mistaken for damage, so a failure to write one is ignored too.
+ *
+ * It also fsyncs the directory entry of each new log. LevelDB does that only when the previous memtable is flushed, and
+ * until then a power cut could take the whole file with its fsynced writes.
  */
 export class SyncWitness {
   readonly #database: string;
   readonly #file: FileHandle | undefined;
+  readonly #directory: FileHandle | undefined;
   readonly #content = Buffer.alloc(FILE_BYTES);
   /** The log that received the last batch, and its size after that: Infinity if unknown (see `written`). */
   #log = { number: 0, path: "", bytes: 0 };
+  #isLogNameDurable = false;
 
-  private constructor(database: string, file: FileHandle | undefined) {
+  private constructor(database: string, { directory, file }: Record<"directory" | "file", FileHandle | undefined>) {
+    this.#directory = directory;
     this.#database = database;
     this.#file = file;
   }
@@ -42,12 +49,10 @@ export class SyncWitness {
   /** Call this when LevelDB has opened the database, and so has moved all earlier logs into tables. */
   static async open(database: string, onError: (error: unknown) => void): Promise<SyncWitness> {
     const flags = constants.O_WRONLY | constants.O_CREAT;
-    try {
-      return new SyncWitness(database, await open(join(database, NAME), flags));
-    } catch (error) {
-      onError(error);
-      return new SyncWitness(database, undefined);
-    }
+    return new SyncWitness(database, {
+      directory: await open(database).catch(() => undefined),
+      file: await open(join(database, NAME), flags).catch((error: unknown) => void onError(error)),
+    });
   }
 
   /**
@@ -55,26 +60,32 @@ export class SyncWitness {
    * that has grown is the one that received this batch, and that its fsync covered.
    *
    * The usual `stat` and `write` are synchronous: they touch only cached data, so the thread pool would cost more.
+   *
+   * @throws if the directory cannot be fsynced; the batch must then not be acknowledged
    */
   async written({ sync }: { readonly sync: boolean }): Promise<void> {
+    let isInLog = false;
     try {
       const bytes = sizeOf(this.#log.path);
-      if (bytes > this.#log.bytes) this.#log.bytes = bytes;
-      else {
-        const hasNewLog = await this.#findNewLog();
-        if (!hasNewLog) return;
-      }
-      if (sync) this.#claim();
+      isInLog = bytes > this.#log.bytes;
+      if (isInLog) this.#log.bytes = bytes;
+      else isInLog = await this.#findNewLog();
     } catch {
       // It is unknown how far the log has grown, so its next growth could not be attributed to a batch. No size exceeds
       // Infinity, so nothing more is claimed until LevelDB switches to a new log.
       this.#log.bytes = Infinity;
+      this.#isLogNameDurable = false;
     }
+    if (!sync) return;
+    if (!this.#isLogNameDurable) await syncDirectory(this.#database, this.#directory);
+    this.#isLogNameDurable = true;
+    if (isInLog) this.#claim();
   }
 
   async close(): Promise<void> {
     await this.#file?.datasync().catch(() => {});
     await this.#file?.close();
+    await this.#directory?.close();
   }
 
   /**
@@ -89,6 +100,7 @@ export class SyncWitness {
       const bytes = sizeOf(path);
       if (bytes === 0) continue;
       this.#log = { number, path, bytes };
+      this.#isLogNameDurable = false;
       return true;
     }
     return false;
