@@ -75,6 +75,21 @@ describe.skipIf(!["systemd-analyze", "strace"].map(needs).every(Boolean))(
       expect(directiveWords("MemoryDenyWriteExecute")).toEqual([]);
     });
 
+    test.each([
+      { uptime: 5, synchronisedAt: 8, startsAt: 8 },
+      { uptime: 5, synchronisedAt: 9_999, startsAt: 60 },
+      { uptime: 500, synchronisedAt: 9_999, startsAt: 500 },
+    ])(
+      "waits from second $uptime after boot to second $startsAt for a clock that is set at $synchronisedAt",
+      ({ uptime, synchronisedAt, startsAt }) => {
+        const [, wait = ""] = directiveValues("ExecStartPre").join().split("'");
+        const script = `now=${uptime}; cut() { echo $now; }; sleep() { now=$((now + $1)); }
+        timedatectl() { [ $now -lt ${synchronisedAt} ] && echo no || echo yes; }
+        ${wait.replaceAll("$$", "$")}; echo $now`;
+        expect(Number(run("sh", "-c", script))).toBe(startsAt);
+      },
+    );
+
     test("prevents a restart after an invalid option, but not after a failure to open the storage", async () => {
       const folder = temporaryFolder();
       const env = await environment(folder);

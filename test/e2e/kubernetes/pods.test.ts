@@ -55,6 +55,27 @@ describe.skipIf(!canRun)("the chart's pods as plain processes, with TLS and user
   const replicas = (): Promise<readonly string[]> =>
     namespace.get("statefulset quorate", ".spec.replicas");
 
+  /** Runs the PreSync hook of the rendered chart, as Argo CD does. @returns its pod's last phase and its output */
+  async function preSync(count: number): Promise<string> {
+    const only = [`--set=replicas=${count}`, "--show-only=templates/check-scale-down.yaml"];
+    const job = await namespace.helm("template", "quorate", CHART, ...VALUES, ...only);
+    expect(job).toContain("argocd.argoproj.io/hook: PreSync");
+    await plane.kubectl(["create", "--namespace=kv", "--filename=-"], job);
+    const pods = "pods --selector=job-name,app.kubernetes.io/component=check";
+    const result = await plane.eventually(async () => {
+      const [phase] = await namespace.get(pods, ".items[*].status.phase");
+      expect(phase).toMatch(/Succeeded|Failed/);
+      const [pod = ""] = await namespace.get(pods, ".items[*].metadata.name");
+      return `${phase} ${kubelet.logs(pod)}`;
+    });
+    await plane.kubectl(["delete", "--namespace=kv", "--cascade=foreground", "--filename=-"], job);
+    return result;
+  }
+
+  test("the check for Argo CD passes before the installation", async () => {
+    expect(await preSync(3)).toMatch(/^Succeeded/);
+  });
+
   test("members and coordinators pass their probes, and `helm test` succeeds", async () => {
     await namespace.helm("install", "quorate", CHART, ...VALUES);
     await plane.eventually(async () => {
@@ -118,7 +139,8 @@ describe.skipIf(!canRun)("the chart's pods as plain processes, with TLS and user
     expect(await exec("get", "greeting", "-r", "all")).toBe("hello");
   });
 
-  test("a Helm upgrade or rollback from 4 to 3 pods is refused until `kv member rm` has removed the fourth member", async () => {
+  test("a Helm upgrade, rollback or Argo CD sync from 4 to 3 pods is refused until `kv member rm` has removed the fourth member", async () => {
+    expect(await preSync(3)).toMatch(/^Failed .*would stop quorate-3/);
     await expect(scale(3)).rejects.toThrow("pre-upgrade hooks failed");
     await expect(namespace.helm("rollback", "quorate", "1")).rejects.toThrow("check-members");
     expect(await replicas()).toEqual(["4"]);
@@ -126,6 +148,7 @@ describe.skipIf(!canRun)("the chart's pods as plain processes, with TLS and user
     await namespace.helm("rollback", "quorate", "3");
 
     await exec("member", "rm", "quorate-3", "--yes", "--wait");
+    expect(await preSync(3)).toMatch(/^Succeeded/);
     await scale(3);
     await namespace.kubectl("delete", "persistentvolumeclaim", "data-quorate-3");
     await plane.eventually(() => namespace.helm("test", "quorate"));

@@ -20,6 +20,7 @@ const canRun =
   needsConda("kubernetes-server", "kubernetes-client", "kubernetes-helm", "etcd");
 
 const [RESTART = ""] = documentedScripts("operate/kubernetes.md", "Upgrade and roll back");
+const SECRET_JOB = "app.kubernetes.io/component=secret";
 const ALL_PODS = ["quorate-2", "quorate-1", "quorate-0"];
 
 let plane: ControlPlane;
@@ -85,7 +86,9 @@ describe.skipIf(!canRun)(
       await apply();
       await namespace.kubectl("wait", "jobs", "--all", "--for=condition=Complete", "--timeout=2m");
       // The Job that creates the secret has run twice, once for each image.
-      expect(await namespace.get("jobs", ".items[*].metadata.name")).toHaveLength(2);
+      expect(
+        await namespace.get(`jobs --selector=${SECRET_JOB}`, ".items[*].metadata.name"),
+      ).toHaveLength(2);
       expect(await namespace.get("secret quorate", ".data.secret")).toEqual(secret);
     });
 
@@ -129,7 +132,10 @@ describe.skipIf(!canRun)("a cluster deployed with `helm template` whose Secret i
   const expectRefusal = async (): Promise<void> => {
     await apply();
     await plane.eventually(async () => {
-      const [pod = ""] = await namespace.get("pods --selector=job-name", ".items[*].metadata.name");
+      const [pod = ""] = await namespace.get(
+        `pods --selector=${SECRET_JOB}`,
+        ".items[*].metadata.name",
+      );
       expect(kubelet.logs(pod)).toContain("Restore it as 'Recover a lost secret'");
     });
     await expect(secret()).rejects.toThrow("NotFound");

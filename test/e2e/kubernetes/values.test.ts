@@ -43,12 +43,12 @@ describe.skipIf(!needsConda("kubernetes-helm"))("the rendered Helm chart", () =>
     expect(rendered.match(/(?<=storage: )\w+/g)?.toSorted()).toEqual(["30Gi", "70G"]);
   });
 
-  test("renders the same objects every time, without a Secret or a hook", () => {
+  test("renders the same objects every time, without a Secret or a Helm hook", () => {
     const rendered = render("backup.enabled=true");
     expect(render("backup.enabled=true")).toBe(rendered);
     expect(rendered).not.toMatch(/^kind: (?:Secret|Pod)$|helm\.sh\/hook/m);
     // A Job creates the cluster secret, unless the user supplies one.
-    expect(render("existingSecret=own")).not.toMatch(/^kind: (?:Job|Role)$/m);
+    expect(render("existingSecret=own")).not.toMatch(/^kind: Role$|component: secret/m);
   });
 
   test("gives the credentials of mirrors to members and coordinators, and not to jobs", () => {

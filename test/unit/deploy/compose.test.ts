@@ -245,6 +245,7 @@ describe("the monitoring services", () => {
     const folder = pathInImage("grafana", "deploy/grafana/dashboards");
     expect(providers.map(({ options }) => options.path)).toEqual([folder]);
     expect(serviceNamed("grafana").environment).toMatchObject({
+      GF_PLUGINS_PREINSTALL_DISABLED: "true",
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: `${folder}/quorate.json`,
     });
     expect(existsSync(join(ROOT, "deploy/grafana/dashboards/quorate.json"))).toBe(true);

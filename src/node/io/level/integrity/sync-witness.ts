@@ -40,7 +40,10 @@ export class SyncWitness {
   #log = { number: 0, path: "", bytes: 0 };
   #isLogNameDurable = false;
 
-  private constructor(database: string, { directory, file }: Record<"directory" | "file", FileHandle | undefined>) {
+  private constructor(
+    database: string,
+    { directory, file }: Record<"directory" | "file", FileHandle | undefined>,
+  ) {
     this.#directory = directory;
     this.#database = database;
     this.#file = file;
@@ -51,7 +54,10 @@ export class SyncWitness {
     const flags = constants.O_WRONLY | constants.O_CREAT;
     return new SyncWitness(database, {
       directory: await open(database).catch(() => undefined),
-      file: await open(join(database, NAME), flags).catch((error: unknown) => void onError(error)),
+      file: await open(join(database, NAME), flags).catch((error: unknown) => {
+        onError(error);
+        return undefined;
+      }),
     });
   }
 
