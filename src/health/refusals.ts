@@ -16,7 +16,7 @@ const REMEDIES: Readonly<Record<RefusalKind, (node: string) => string>> = {
   "other-cluster": (node) =>
     `The --peers list of ${node} leads to another cluster: restart it with the right --peers and --cluster-id.`,
   "other-node": (node) =>
-    `The --peers list of ${node} has wrong ids or addresses: restart it with the members that \`kv member ls\` shows.`,
+    `The --peers list of ${node} has wrong ids or addresses: restart it with the members that \`kv member ls\` shows, and with a new --data directory if it has never joined them.`,
   "peer-list": (node) =>
     `The --peers list of ${node} differs from the members' list: restart it with the members that \`kv member ls\` shows.`,
 };

@@ -58,7 +58,10 @@ function refusing({ members }: ClusterStatus): readonly string[] {
 /** Whether a starting member's peer list names none of the nodes that have a newer layout. */
 function isOutdated(status: ClusterStatus, statuses: readonly ClusterStatus[]): boolean {
   if (status.state !== "starting") return false;
-  const later = othersThan(status, statuses).filter(({ epoch }) => epoch > status.epoch);
+  const later = othersThan(status, statuses).filter(
+    ({ epoch, state }) =>
+      epoch > status.epoch || (status.members.length === 1 && state !== "starting"),
+  );
   return (
     later.some((other) => names(other, status)) && !later.some((other) => names(status, other))
   );
@@ -94,7 +97,7 @@ export function unrecognisedNodeProblem(
   if (status.role === "coordinator") return lockedOutProblem(status, newest);
   if (newest !== undefined && names(newest, status)) {
     return {
-      what: `${node} accepts no requests: its --peers list is older than the last membership change`,
+      what: `${node} accepts no requests: its --peers list ${newest.epoch > status.epoch ? "is older than the last membership change" : "lacks the other members"}`,
       advice: `Keep its data directory, in case it holds keys of another cluster. Stop it, then start it with a new --data directory and --peers ${newest.members.map(peerOf).join(",")}`,
     };
   }

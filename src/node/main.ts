@@ -25,12 +25,19 @@ import { HttpApi } from "./io/http/http-api.ts";
 import { KnownUsers } from "./io/http/access/known-users.ts";
 import type { CheckedStorage } from "./io/level/checked-storage.ts";
 import { CompactionPriority } from "./io/level/compaction-priority.ts";
-import { directoryError, markForSalvage, openDatabase, recordOwner } from "./io/level/database.ts";
+import {
+  directoryError,
+  hasDatabase,
+  markForSalvage,
+  openDatabase,
+  recordOwner,
+} from "./io/level/database.ts";
 import { showLevelStats } from "./io/level/level-stats.ts";
 import { AppliedFiles, type WatchedFilesModules } from "./io/files/watched-files.ts";
 import { closeInheritedDatabaseFiles, connectionsWithin } from "./io/files/open-files.ts";
 import { HttpMirrorLink } from "./io/mirror/http-mirror-link.ts";
 import { openSecret } from "./io/open-secret.ts";
+import { redialledWithinMs } from "./io/peer/peer-link.ts";
 import { PeerTransport } from "./io/peer/peer-transport.ts";
 import { processView } from "./io/process-view.ts";
 import { systemClock } from "./io/system-clock.ts";
@@ -456,9 +463,17 @@ async function openMember(
     copyRecords: salvageDatabase,
     ownership: (storage: StorageReader) => Directory.ownership({ clusterId, nodeId }, storage),
   };
+  // A new node that lists only itself may be the replacement of a member. The others then dial it, which stops it from
+  // serving as a cluster of its own. Without a secret, it is a node for development.
+  const mayBeClaimed =
+    config.peers.length === 1 &&
+    resources.secret.accepted[0] !== undefined &&
+    !(await hasDatabase(data).catch(() => true));
   const storage = await openDatabase({ ...config, owner }, modules);
   try {
-    return { storage, node: await openOn(storage) };
+    const node = await openOn(storage);
+    if (mayBeClaimed) await sleep(systemClock, redialledWithinMs(config));
+    return { storage, node };
   } catch (error) {
     await storage.close();
     if (!isDamage(error)) throw error;

@@ -55,6 +55,14 @@ export function claimsAsMember(nodeInfo: NodeInfo | undefined): boolean {
   return nodeInfo?.identity === undefined || nodeInfo.remembered !== undefined;
 }
 
+/**
+ * Whether an unknown peer with the same epoch number has known a member with this node's id and address. A node that
+ * only waits to be added lists this one too, but has never been connected to it.
+ */
+export function remembersAsMember(nodeInfo: NodeInfo | undefined): boolean {
+  return nodeInfo?.established === true && nodeInfo.remembered !== undefined;
+}
+
 /** Whether the handshake sends this reason to `node`, a non-member, in place of the general "not a member". */
 export function isSentToUnknownPeer(node: NodeId, reason: string): boolean {
   return isRemovalOf(node, reason) || refusalKindOf(reason) === "other-cluster";

@@ -14,7 +14,7 @@ import type { ConfigClient } from "./config-client.ts";
 const CATCH_UP_MS_MAX = 2_000;
 const RETRY_AFTER_MS = 1_000;
 const PEER_LIST_OUTDATED =
-  "this node's --peers lists none of the current members; restart it with the current members in --peers";
+  "this node's --peers lists none of the current members; restart it with a new --data directory and the current members in --peers";
 
 interface ConfigManagerModules extends BaseModules {
   readonly self: NodeId;
@@ -113,17 +113,15 @@ export class ConfigManager {
   }
 
   /**
-   * Called when a node that this one does not know has a later layout. This node may have lost its disk, and been
+   * Called when a node that this one does not know has a later layout, or remembers it as a member.
+   * This node may have lost its disk, and been
    * restarted with a `--peers` list of former members. Its reads could miss writes to the current members, so it serves
    * no requests until a known member reports the same version as its own.
    */
   onLaterEpoch(): void {
     if (this.#isPeerListOutdated || this.#hasPeerWithSameVersion || !this.isMember) return;
     this.#isPeerListOutdated = true;
-    this.#modules.telemetry.log.error(
-      {},
-      "the cluster membership has changed: restart this node with the current members in --peers",
-    );
+    this.#modules.telemetry.log.error({}, PEER_LIST_OUTDATED);
   }
 
   /** @throws KvError `starting-or-draining` if this node knows no current member. It must not proceed alone. */

@@ -145,12 +145,19 @@ describe("the write-ahead log", () => {
     expect(await opensWithoutSalvage()).toBe(false);
   });
 
-  test.each([["payload", 1_000], ["length", 5], ["type", 6]])("is damaged by a flipped bit in a %s even if a power cut has taken the witness", async (_field, at) => {
-    await run((storage) => write(storage, 10));
-    rmSync(join(db, "SYNCED"));
-    flip(log(), at);
-    expect(await verdict()).toBe("damaged");
-  });
+  test.each([
+    ["payload", 1_000],
+    ["length", 5],
+    ["type", 6],
+  ])(
+    "is damaged by a flipped bit in a %s even if a power cut has taken the witness",
+    async (_field, at) => {
+      await run((storage) => write(storage, 10));
+      rmSync(join(db, "SYNCED"));
+      flip(log(), at);
+      expect(await verdict()).toBe("damaged");
+    },
+  );
 
   test.each(["flush", "reopen"] as const)("is still witnessed after a %s", async (replaceLog) => {
     await run(async (storage) => {
@@ -253,9 +260,15 @@ describe("the write-ahead log", () => {
 
 describe.each([
   ["open", (path: string) => symlinkSync("nowhere", path)],
-  ["read to its end", (path: string, content: Buffer) => writeFileSync(path, content.subarray(0, 600))],
+  [
+    "read to its end",
+    (path: string, content: Buffer) => writeFileSync(path, content.subarray(0, 600)),
+  ],
 ])("a log that LevelDB cannot %s", (_what, replace) => {
-  type Native = Record<"_open" | "_getMany", (options: { errorIfExists?: boolean }) => Promise<void>>;
+  type Native = Record<
+    "_open" | "_getMany",
+    (options: { errorIfExists?: boolean }) => Promise<void>
+  >;
   const native = Level.prototype as unknown as Native;
   const keys = ["k0", "k1", "k4"].map((key) => utf8(key));
 

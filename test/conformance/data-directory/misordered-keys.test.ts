@@ -125,7 +125,9 @@ test("an interrupted search resumes, with the keys that it had found", async () 
   await rename(`${last}.aside`, last);
   // A search from the beginning would miss this table.
   await rm(tableFrom("a"));
-  expect((await findMisorderedKeys(path, undefined))?.map((key) => Buffer.from(key).toString())).toEqual([KEY]);
+  expect(
+    (await findMisorderedKeys(path, undefined))?.map((key) => Buffer.from(key).toString()),
+  ).toEqual([KEY]);
 });
 
 test("the tables are searched once, also across a reopen, and again after another release has opened them", async () => {

@@ -106,6 +106,36 @@ describe("the peer handshake", () => {
     expect(laterEpochCalls).toBe(1);
   });
 
+  test.each([
+    ["trusts a member that remembers it", "right", { remembered: ["c".repeat(16)] }, 1],
+    ["ignores a node that waits to be added", "right", {}, 0],
+    ["ignores a node with another secret", "wrong", { remembered: ["c".repeat(16)] }, 0],
+  ])(
+    "of a node that lists only itself %s, at the same epoch",
+    async (_name, secret, fields, expectedCalls) => {
+      const { members, member1, member2 } = await twoMembers();
+      let calls = 0;
+      await using _listener = await openPeer(member2, [member2], {
+        secret: "right",
+        onLaterEpoch: () => void (calls += 1),
+      });
+      const info = {
+        release: "0.8.0",
+        features: [],
+        since: 0,
+        identity: undefined,
+        established: true,
+        ...fields,
+      };
+      await using dialler = await openPeer(member1, members, { secret, nodeInfo: () => info });
+      await until(
+        "the handshake is rejected",
+        () => refusalKindOf(unreachableReason(dialler.transport, N2)) !== undefined,
+      );
+      expect(calls).toBe(expectedCalls);
+    },
+  );
+
   // The columns: the case, what the dialler announces about the listener, and the expected calls of `onLaterEpoch`.
   test.each([
     [

@@ -46,6 +46,8 @@ export interface StartOptions {
   readonly wrap?: readonly string[];
   /** Replaces the client address. The node's `url` stays as it was. */
   readonly listen?: string;
+  /** These follow the node's own flags, and so override them. */
+  readonly flags?: readonly string[];
 }
 
 export interface ExitStatus {
@@ -90,7 +92,12 @@ export class ClusterNode {
     return this.#ended;
   }
 
-  start({ env = {}, wrap = this.#options.wrap, listen }: StartOptions = {}): void {
+  start({
+    env = {},
+    wrap = this.#options.wrap,
+    listen,
+    flags: extra = [],
+  }: StartOptions = {}): void {
     const { execArgv, flags, logFile } = this.#options;
     const main = this.#options.main();
     if (!existsSync(main)) throw new Error(`${main} is missing: npm run setup`);
@@ -101,6 +108,7 @@ export class ClusterNode {
       main,
       "serve",
       ...flags.map((flag, at) => (flags[at - 1] === "--listen" ? (listen ?? flag) : flag)),
+      ...extra,
     ];
     const log = openSync(logFile, "a");
     // Nothing is sent over the IPC channel. It lets the node shut down when this process dies.

@@ -151,7 +151,13 @@ async function planNodes(folder: string, options: ClusterOptions): Promise<reado
     if (coordinators.includes(id)) {
       for (const name of UNUSED_BY_COORDINATORS) delete nodeOptions[name];
     }
-    const env: Readonly<Record<string, string>> = { KV_SECRET: secret, ...options.nodeEnv?.(id) };
+    // A new node that is alone first waits for this long, times 20, in case other members dial it.
+    const quickStart = ids.length === 1 && { KV_PEER_RECONNECT_DELAY_MS: "5" };
+    const env: Readonly<Record<string, string>> = {
+      KV_SECRET: secret,
+      ...quickStart,
+      ...options.nodeEnv?.(id),
+    };
     return new ClusterNode({
       id,
       url: `${env["KV_TLS_CERT"] === undefined ? "http" : "https"}://${client}`,

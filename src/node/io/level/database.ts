@@ -127,6 +127,10 @@ export function directoryError({ data }: { readonly data: string }, error: unkno
   );
 }
 
+export function hasDatabase(data: string): Promise<boolean> {
+  return exists(join(data, DATABASE));
+}
+
 /** Makes the next start salvage the database before it uses it. */
 export function markForSalvage(data: string): Promise<void> {
   return writeMarker(data, "");

@@ -165,7 +165,11 @@ interface Cursor {
 }
 
 /** Merges the runs by key. Of the entries of one key, the one that a lookup finds comes first. */
-async function misorderedIn(runs: readonly AsyncIterator<Chunk>[], start: Checkpoint, save: (checkpoint: Checkpoint) => Promise<void>): Promise<string[]> {
+async function misorderedIn(
+  runs: readonly AsyncIterator<Chunk>[],
+  start: Checkpoint,
+  save: (checkpoint: Checkpoint) => Promise<void>,
+): Promise<string[]> {
   const cursors: Cursor[] = runs.map((run) => ({ run, chunk: { table: 0, entries: [] }, at: 0 }));
   for (const cursor of cursors) await refill(cursor);
   const keys = new Set(start.found);
@@ -185,7 +189,8 @@ async function misorderedIn(runs: readonly AsyncIterator<Chunk>[], start: Checkp
     cursor.at += 1;
     if (cursor.at < entries.length) continue;
     await refill(cursor);
-    if (isUnchecked && cursor.chunk.table !== table) await save({ ...start, from: entry.key, found: [...keys] });
+    if (isUnchecked && cursor.chunk.table !== table)
+      await save({ ...start, from: entry.key, found: [...keys] });
   }
 }
 

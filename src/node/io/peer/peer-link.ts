@@ -15,6 +15,15 @@ import { isSameAddress, AddressBook } from "./address-book.ts";
 import { PeerResolver, type PeerResolverModules } from "./peer-resolver.ts";
 
 const RECONNECT_DELAY_FACTOR_MAX = 10;
+
+/** A node that has listened for this long has been dialled by each of its peers: the longest delay with its jitter, and a handshake. */
+export function redialledWithinMs({
+  peerReconnectDelayMs,
+}: {
+  readonly peerReconnectDelayMs: number;
+}): number {
+  return 2 * RECONNECT_DELAY_FACTOR_MAX * peerReconnectDelayMs;
+}
 /** Nothing listens on the port, or the host name does not resolve, as after a pod is deleted. */
 const NOT_LISTENING = ["ECONNREFUSED", "ENOTFOUND"];
 /** How many distinct failure reasons are remembered to deduplicate the log. Each address may fail differently. */

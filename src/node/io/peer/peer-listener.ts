@@ -7,7 +7,12 @@ import type { Config } from "../../../core/config/config.ts";
 import { isWorkerId } from "../../../core/config/workers.ts";
 import type { NodeInfo } from "../../../core/releases/features.ts";
 import { isNodeId, parseNodeId, type NodeId } from "../../../core/ids.ts";
-import { claimsAsMember, isSentToUnknownPeer } from "../../../core/membership/peer-rejection.ts";
+import { refusalKindOf } from "../../../core/membership/refusal-kind.ts";
+import {
+  claimsAsMember,
+  isSentToUnknownPeer,
+  remembersAsMember,
+} from "../../../core/membership/peer-rejection.ts";
 import { NOT_IN_FLIGHT } from "../../../core/limits/in-flight.ts";
 import type { Clock, Instant } from "../../../ports/clock.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
@@ -332,16 +337,25 @@ export class PeerListener {
    * with a `--peers` list from before n4 joined. n4 then dials it as a non-member with a higher epoch. n4 may go on to
    * prove the secret, and only then is checked like any non-member. So `onLaterEpoch` can trust the epoch, and stop
    * this node from serving with an outdated member list. `#nonMemberEpoch` makes that happen once per epoch.
+   *
+   * The same epoch counts if this node's list names only itself, and the sender remembers it as a member.
    */
   #hasLaterEpoch({ headers, url }: IncomingMessage): boolean {
     const number = epochNumberIn(headers);
     const { identity } = this.#options;
-    if (url !== PEER_PATH || helloRefusalOf(headers, identity) !== undefined) return false;
+    const refusal = helloRefusalOf(headers, identity);
+    if (url !== PEER_PATH || number <= this.#nonMemberEpoch) return false;
+    if (refusal !== undefined) {
+      const isAlone = this.#members.every(({ id }) => id === identity.id);
+      return (
+        isAlone && refusalKindOf(refusal) === "peer-list" && remembersAsMember(nodeInfoIn(headers))
+      );
+    }
     if (this.#members.some(({ id }) => id === headers["kv-peer-from"])) return false;
     // The sender must count this node as an established member. One that is only adding it proves nothing: an operator
     // may have run `kv member add` with this node's address in another cluster.
     if (!claimsAsMember(nodeInfoIn(headers))) return false;
-    return number > identity.epoch.number && number > this.#nonMemberEpoch;
+    return number > identity.epoch.number;
   }
 
   #logRefused(from: unknown, refusal: string): void {

@@ -38,17 +38,20 @@ export async function readLog(path: string, visit: (record: LogRecord) => void):
 }
 
 /** As {@link readLog}, for a file that may have been deleted since it was opened. */
-export async function readOpenLog(file: FileHandle, visit: (record: LogRecord) => void): Promise<number> {
-    const { size } = await file.stat();
-    const state: ReadState = { fragments: [], isAfterGap: false };
-    for (let offset = 0; offset < size; offset += READ_BYTES) {
-      const chunk = await readAt(file, offset, Math.min(READ_BYTES, size - offset));
-      for (let at = 0; at < chunk.length; at += BLOCK_BYTES) {
-        const block = chunk.subarray(at, at + BLOCK_BYTES);
-        for (const record of recordsEndingIn(block, offset + at, state)) visit(record);
-      }
+export async function readOpenLog(
+  file: FileHandle,
+  visit: (record: LogRecord) => void,
+): Promise<number> {
+  const { size } = await file.stat();
+  const state: ReadState = { fragments: [], isAfterGap: false };
+  for (let offset = 0; offset < size; offset += READ_BYTES) {
+    const chunk = await readAt(file, offset, Math.min(READ_BYTES, size - offset));
+    for (let at = 0; at < chunk.length; at += BLOCK_BYTES) {
+      const block = chunk.subarray(at, at + BLOCK_BYTES);
+      for (const record of recordsEndingIn(block, offset + at, state)) visit(record);
     }
-    return size;
+  }
+  return size;
 }
 
 interface ReadState {
@@ -96,7 +99,10 @@ function hasHeaderAt(block: Buffer, start: number): boolean {
 
 /** The checksum covers the type, which is the header's last byte, and the payload, but not the length. */
 function matchesChecksum(block: Buffer, start: number, end: number): boolean {
-  return end <= block.length && block.readUInt32LE(start) === maskedCrc32c(block, start + HEADER_BYTES - 1, end);
+  return (
+    end <= block.length &&
+    block.readUInt32LE(start) === maskedCrc32c(block, start + HEADER_BYTES - 1, end)
+  );
 }
 
 function isIntactAt(block: Buffer, start: number): boolean {
