@@ -59,6 +59,7 @@ const RELEASE_0_4 = { commit: "072a6122", version: "0.4.0" };
 const RELEASE_0_5 = { commit: "78f7fd13", version: "0.5.0" };
 const RELEASE_0_6 = { commit: "6ab6a233", version: "0.6.0" };
 const RELEASE_0_7 = { commit: "28874f22", version: "0.7.0" };
+const RELEASE_0_8 = { commit: "660da3d7", version: "0.8.0" };
 /** From 0.4.0 on, the cluster also has a bucket with a change feed. */
 const CONTENTS_WITH_FEED = {
   ...CLUSTER_CONTENTS,
@@ -135,13 +136,13 @@ test.each([
     expected: CONTENTS_WITH_FEED,
     extraBuckets: ["leases"],
   },
-  {
-    commit: RELEASE_0_7.commit,
-    final: "0.7.0",
+  ...[RELEASE_0_7, RELEASE_0_8].map(({ commit, version }) => ({
+    commit,
+    final: version,
     single: 2,
     expected: CONTENTS_0_7,
     extraBuckets: ["leases"],
-  },
+  })),
 ])(
   "data directories written by release commit $commit are read intact before and after the upgrade is finalised",
   async ({ commit, final, single = 1, expected = CLUSTER_CONTENTS, extraBuckets = [] }) => {
@@ -173,6 +174,7 @@ test.each([
   { ...RELEASE_0_5, expected: CONTENTS_WITH_FEED },
   { ...RELEASE_0_6, expected: CONTENTS_WITH_FEED },
   { ...RELEASE_0_7, expected: CONTENTS_0_7 },
+  { ...RELEASE_0_8, expected: CONTENTS_0_7 },
 ])(
   "a full and an incremental backup of $version are restored completely",
   async ({ commit, expected }) => {

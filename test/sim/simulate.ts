@@ -1,6 +1,7 @@
 import { checkAll } from "../../src/test-bench/checker/check-all.ts";
 import type { History } from "../../src/test-bench/checker/history.ts";
 import { DEFAULT_BUCKET } from "../../src/core/buckets/bucket.ts";
+import { RELEASE_0_7_0 } from "../support/previous-release/release.ts";
 import { previousReleaseNode } from "../support/previous-release/node.ts";
 import type { RunSummary } from "./campaigns/verdict.ts";
 import { checkersOf } from "./checkers.ts";
@@ -44,7 +45,7 @@ export async function simulate(
 ): Promise<Run> {
   const trace = new Trace(write);
   const { upgrade } = scenario;
-  const former = upgrade && (await previousReleaseNode());
+  const former = upgrade && (await previousReleaseNode(upgrade.commit ?? RELEASE_0_7_0));
   const world = new World(scenario, { trace, former });
   const { time, machines, sometimes } = world;
   for (const machine of machines) machine.start();

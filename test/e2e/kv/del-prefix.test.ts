@@ -1,7 +1,11 @@
 // Deleting and counting many keys on real nodes, directly and through the proxies, which hide a bucket's properties.
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { KvClient, type BucketSettings } from "../../../src/client/client.ts";
-import { needsPreviousReleases, previousRelease } from "../../support/previous-release/release.ts";
+import {
+  needsPreviousReleases,
+  previousRelease,
+  RELEASE_0_7_0,
+} from "../../support/previous-release/release.ts";
 import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { kv } from "../../support/processes/shell.ts";
 import { describeEachProxy } from "../../support/proxy/each-proxy.ts";
@@ -111,7 +115,10 @@ describeEachProxy("through the proxy", (program) => {
 });
 
 test.skipIf(!needsPreviousReleases())("a node of the previous release supports it", async () => {
-  await using previous = await startCluster({ nodes: 1, main: () => previousRelease().main });
+  await using previous = await startCluster({
+    nodes: 1,
+    main: () => previousRelease(RELEASE_0_7_0).main,
+  });
   await using through = new KvClient({ endpoints: previous.urls, timeoutMs });
   await createBuckets(previous, through);
   for (const bucket of Object.keys(BUCKETS)) {

@@ -10,7 +10,7 @@ import { needs } from "../../support/needs.ts";
 import {
   kvAndClientOfCommit,
   needsPreviousReleases,
-  PREVIOUS_COMMIT,
+  RELEASE_0_7_0,
   RELEASE_0_5_0,
   RELEASE_0_6_0,
 } from "../../support/previous-release/release.ts";
@@ -122,7 +122,7 @@ describe("a put or delete that arrives after its retry has succeeded changes not
   test.skipIf(!needsPreviousReleases()).for([
     ["0.5.0", RELEASE_0_5_0],
     ["0.6.0", RELEASE_0_6_0],
-    ["0.7.0", PREVIOUS_COMMIT],
+    ["0.7.0", RELEASE_0_7_0],
   ] as const)("from the client of %s, alone and in a batch", async ([, commit]) => {
     const released = (await import(kvAndClientOfCommit(commit).client)) as {
       KvClient: typeof KvClient;

@@ -3,7 +3,7 @@ import { expect, test, vi } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { MODULES } from "../../../src/client/options.ts";
 import { needsCommit } from "../../support/needs.ts";
-import { PREVIOUS_COMMIT, previousRelease } from "../../support/previous-release/release.ts";
+import { RELEASE_0_7_0, previousRelease } from "../../support/previous-release/release.ts";
 import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { freeBasePort } from "../../support/processes/free-ports.ts";
 import { untilFinalised } from "../backup/until-final.ts";
@@ -37,8 +37,9 @@ test("increments that are made while the only node is down count once each after
 test.for(["current", "0.7.0"])(
   "a client keeps to its cluster when another takes over its seed, and follows when its own is gone (%s)",
   async (release, { skip }) => {
-    if (release !== "current" && !needsCommit(PREVIOUS_COMMIT)) skip();
-    const main = release === "current" ? undefined : (): string => previousRelease().main;
+    if (release !== "current" && !needsCommit(RELEASE_0_7_0)) skip();
+    const main =
+      release === "current" ? undefined : (): string => previousRelease(RELEASE_0_7_0).main;
     const port = await freeBasePort([0, 1, 2, 3, 4, 5]);
     // Both clusters have the same name, and an n1 at the same address.
     const start = async (nodes: number): Promise<Cluster> => {

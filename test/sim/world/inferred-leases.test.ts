@@ -14,10 +14,10 @@ import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 import { InferredLeases } from "./inferred-leases.ts";
 
 const KEY = storageKeyOf("k");
-const N1 = { id: "n1", isPreviousRelease: false, now: 0, wallMs: 0 };
+const N1 = { id: "n1", isRelease07: false, now: 0, wallMs: 0 };
 
 /** A lease of 2 s that n1 stored at time 0, and a read of it that ends at 10 s. */
-function storeLease(kind: LeaseKind, run = { hasPreviousRelease: false }) {
+function storeLease(kind: LeaseKind, run = { hasRelease07: false }) {
   const dot = { timestamp: 1 as HlcTimestamp, actor: parseActorId("a".repeat(24)) };
   const identity = { ...dot, writeId: parseWriteId("w1") };
   const content = { value: EMPTY_BYTES, contentType: undefined, contentEncoding: undefined };
@@ -48,12 +48,12 @@ test.each([
   ["ignores a copy that is 1 s late", { id: "n2", now: 1_000 }, 2_500],
   [
     "restarts when the previous release stores the lease before its expiry",
-    { id: "n2", isPreviousRelease: true, now: 1_999 },
+    { id: "n2", isRelease07: true, now: 1_999 },
     4_499,
   ],
   [
     "does not restart when the previous release stores the lease at its expiry",
-    { id: "n2", isPreviousRelease: true, now: 2_000 },
+    { id: "n2", isRelease07: true, now: 2_000 },
     2_500,
   ],
   ["does not restart when the same replica stores the lease again", { id: "n1", now: 500 }, 2_500],
@@ -80,6 +80,6 @@ test.each([
 );
 
 test("only a run with the previous release has a margin after the expiry", () => {
-  const { leases, read } = storeLease("inferred", { hasPreviousRelease: true });
+  const { leases, read } = storeLease("inferred", { hasRelease07: true });
   expect(leases.limitsOf(read)?.marginMs).toBe(1_000);
 });

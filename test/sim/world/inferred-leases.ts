@@ -9,7 +9,7 @@ import type { Version } from "../../../src/core/version/version.ts";
 import { identityOf } from "../../../src/test-bench/workload/identity.ts";
 
 /** Without a timer, a proposer of 0.7.0 ends the lease this long after its expiry. */
-const PREVIOUS_RELEASE_MARGIN_MS = 1_000;
+const RELEASE_07_MARGIN_MS = 1_000;
 /** A replica that stores a lease this long after its write reports no timer. */
 const LATE_COPY_MS = 1_000;
 /** A proposer counts the time left from the arrival of its promises. `lease-length` allows the same delay. */
@@ -18,7 +18,7 @@ const REPORT_DELAY_MS = 500;
 /** A replica at one instant. */
 export interface ReplicaState {
   readonly id: string;
-  readonly isPreviousRelease: boolean;
+  readonly isRelease07: boolean;
   readonly now: number;
   readonly wallMs: number;
 }
@@ -38,8 +38,8 @@ export class InferredLeases {
 
   readonly #marginMs: number;
 
-  constructor({ hasPreviousRelease }: { readonly hasPreviousRelease: boolean }) {
-    this.#marginMs = hasPreviousRelease ? PREVIOUS_RELEASE_MARGIN_MS : 0;
+  constructor({ hasRelease07 }: { readonly hasRelease07: boolean }) {
+    this.#marginMs = hasRelease07 ? RELEASE_07_MARGIN_MS : 0;
   }
 
   /** Storing the same lease again starts no timer. */
@@ -76,9 +76,9 @@ export class InferredLeases {
     const { timestamp, lease, expiresAt = 0 } = version;
     const id = `${timestamp} ${identityOf(version)}`;
     const timers = this.#timers.get(id) ?? [];
-    const { isPreviousRelease, now, wallMs } = replica;
+    const { isRelease07, now, wallMs } = replica;
     // Release 0.7.0 times every copy that it stores before the expiry.
-    const lateMs = isPreviousRelease ? lease.ms : Math.min(lease.ms, LATE_COPY_MS);
+    const lateMs = isRelease07 ? lease.ms : Math.min(lease.ms, LATE_COPY_MS);
     if (wallMs < expiresAt - lease.ms + lateMs)
       timers.push({ replica: replica.id, startedAt: now, endsAt: now + lease.ms });
     this.#timers.set(id, timers);

@@ -234,7 +234,8 @@ export class SupervisedMachine extends Machine {
 
   get #state(): ReplicaState {
     const { id, isPreviousRelease, clock } = this;
-    return { id, isPreviousRelease, now: this.#world.time.now(), wallMs: clock.wallMs() };
+    const isRelease07 = isPreviousRelease && this.#world.scenario.upgrade?.commit === undefined;
+    return { id, isRelease07, now: this.#world.time.now(), wallMs: clock.wallMs() };
   }
 
   #fell(incident: string): void {

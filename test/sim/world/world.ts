@@ -124,7 +124,7 @@ export class World {
     const isWatched = changesBuckets === true || joiners !== undefined || upgrade !== undefined;
     this.seenConfigs = isWatched ? new SeenConfigs() : undefined;
     this.inferredLeases = isStrong(scenario)
-      ? new InferredLeases({ hasPreviousRelease: upgrade !== undefined })
+      ? new InferredLeases({ hasRelease07: upgrade !== undefined && upgrade.commit === undefined })
       : undefined;
     const onQuiescent = (): void => this.seenConfigs?.observe(this.machines, this.time.now());
     this.time = new VirtualTime({ drain, onQuiescent, wallMs: WALL_MS });

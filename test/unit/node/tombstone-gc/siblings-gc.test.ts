@@ -6,7 +6,7 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { Node } from "../../../../src/node/node.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
-import { needsPreviousReleases } from "../../../support/previous-release/release.ts";
+import { needsPreviousReleases, RELEASE_0_7_0 } from "../../../support/previous-release/release.ts";
 import {
   VirtualCluster,
   type VirtualClusterOptions,
@@ -244,7 +244,7 @@ test("an intact copy survives a resync from the one source that has silently los
 test.skipIf(!needsPreviousReleases())(
   "nothing is pruned or collected until the upgrade is finalised, so release 0.7.0 can read every record",
   async () => {
-    const previous = await previousReleaseNode();
+    const previous = await previousReleaseNode(RELEASE_0_7_0);
     const cluster = await openCluster({
       nodes: 1,
       programs: { 1: previous },
@@ -273,7 +273,7 @@ describe.skipIf(!needsPreviousReleases())("a disk from before finalisation retur
     cluster: VirtualCluster;
     restore: () => Promise<void>;
   }> {
-    const programs = { 3: await previousReleaseNode() };
+    const programs = { 3: await previousReleaseNode(RELEASE_0_7_0) };
     const cluster = await openCluster({ programs, options: { finaliseAfterMs: 0 } });
     const n1 = cluster.node(1);
     await cluster.run(n1.put("k", "v", { w: 3 }));

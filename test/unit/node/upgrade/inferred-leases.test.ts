@@ -5,7 +5,11 @@
 import { describe, expect, test } from "vitest";
 import { Node } from "../../../../src/node/node.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
-import { needsPreviousReleases, RELEASE_0_6_0 } from "../../../support/previous-release/release.ts";
+import {
+  needsPreviousReleases,
+  RELEASE_0_6_0,
+  RELEASE_0_7_0,
+} from "../../../support/previous-release/release.ts";
 import { restartAllOn } from "../../../support/previous-release/restart-all.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
@@ -57,7 +61,7 @@ describe.skipIf(!needsPreviousReleases())("after an upgrade from 0.6.0", () => {
     // Release 0.7.0 marks a requested lease as exclusive, and can run beside 0.6.0.
     const n1 = cluster.node(1);
     await cluster.run(n1.stop());
-    n1.program = await previousReleaseNode();
+    n1.program = await previousReleaseNode(RELEASE_0_7_0);
     await cluster.run(n1.start());
     await cluster.untilConnected();
     await cluster.time.advance(2_000);
