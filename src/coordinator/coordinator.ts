@@ -185,7 +185,9 @@ export class Coordinator implements Operations {
       // A write with `wait` has already queued for its key, and its value is limited in size, so it skips the budget.
       if (wait === undefined && this.#writeBudget.appliesTo(size)) {
         const refused = refusedOutcome(request);
-        budget = await this.#writeBudget.acquire({ size, timeoutMs, refused, user });
+        const onRejected = (error: unknown): void =>
+          this.#admission.countRejected(keyWriteOf(request, undefined), error);
+        budget = await this.#writeBudget.acquire({ size, timeoutMs, refused, user, onRejected });
         ({ timeoutMs } = budget);
       }
       const result = await this.#coordinate(keyWriteOf(withQuota, timeoutMs));

@@ -26,6 +26,8 @@ export interface Claim {
   readonly refused: Outcome;
   /** Whose share of the budget and of the queue the work counts against. */
   readonly user?: Tenant;
+  /** Counts the operations of a rejected claim as failed. */
+  readonly onRejected?: (error: KvError) => void;
 }
 
 /**
@@ -71,7 +73,8 @@ export class AdmissionQueue {
     this.#budget.leave(size, user);
   }
 
-  #waitForCapacity({ size, timeoutMs, refused, user }: Claim): Promise<number | undefined> {
+  #waitForCapacity(claim: Claim): Promise<number | undefined> {
+    const { size, timeoutMs, user } = claim;
     const { clock } = this.#modules;
     const { requestTimeoutMaxMs, what } = this.#options;
     const queuedAt = clock.now();
@@ -79,7 +82,7 @@ export class AdmissionQueue {
       if (!this.#waiting.admits(user, 1, WAITING_MAX)) {
         reject(
           this.#refusal(
-            refused,
+            claim,
             `too many ${what} are queued on this node (limit ${WAITING_MAX}); retry later`,
           ),
         );
@@ -92,7 +95,7 @@ export class AdmissionQueue {
         cancelWait();
         reject(
           this.#refusal(
-            refused,
+            claim,
             `timed out in the admission queue behind other ${what} on this node; retry later`,
           ),
         );
@@ -107,8 +110,11 @@ export class AdmissionQueue {
     });
   }
 
-  #refusal(outcome: Outcome, detail: string): KvError {
+  #refusal({ refused: outcome, onRejected }: Claim, detail: string): KvError {
     this.#modules.telemetry.metrics.refused.with(this.#options.bound).add();
-    return new KvError("overloaded", detail, { outcome, retryAfterMs: OVERLOAD_RETRY_AFTER_MS });
+    const retryAfterMs = OVERLOAD_RETRY_AFTER_MS;
+    const error = new KvError("overloaded", detail, { outcome, retryAfterMs });
+    onRejected?.(error);
+    return error;
   }
 }

@@ -164,11 +164,16 @@ export class Admission {
   #counted(wait: Promise<void> | undefined, request?: AdmissionRequest): Promise<void> | undefined {
     if (wait === undefined || request === undefined) return wait;
     return wait.catch((error: unknown) => {
-      const { clusterConfig, telemetry } = this.#modules;
-      const mode = clusterConfig().buckets.get(request.bucket)?.mode ?? "unknown";
-      telemetry.metrics.requests.with(request.op, mode, resultOf(error)).add();
+      this.countRejected(request, error);
       throw error;
     });
+  }
+
+  /** Counts an operation that failed before {@link begin}, so that the error budget includes it. */
+  countRejected({ op, bucket }: AdmissionRequest, error: unknown): void {
+    const { clusterConfig, telemetry } = this.#modules;
+    const mode = clusterConfig().buckets.get(bucket)?.mode ?? "unknown";
+    telemetry.metrics.requests.with(op, mode, resultOf(error)).add();
   }
 
   get inFlight(): number {

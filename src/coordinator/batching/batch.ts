@@ -212,12 +212,14 @@ export class Batch {
   }
 
   #read(item: ReadItem): Promise<ReadResult> {
-    const { operations, singleReads, telemetry } = this.#modules;
+    const { admission, operations, singleReads, telemetry } = this.#modules;
     const waits = {
       size: 1,
       timeoutMs: this.#leftMs,
       refused: "not-applied",
       user: item.user,
+      onRejected: (error: unknown) =>
+        admission.countRejected({ op: "read", bucket: item.bucket }, error),
     } as const;
     return singleReads.run(waits, async (timeoutMs) => {
       if (this.#responseBytes >= RESPONSE_BYTES_MAX) {

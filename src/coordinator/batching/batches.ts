@@ -1,3 +1,4 @@
+import { labelOfWrite } from "../../core/key-operations.ts";
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
 import type { BatchItem, BatchRequest, BatchResult } from "../../ports/operations.ts";
 import { ResponseBudget } from "../admission/response-budget.ts";
@@ -58,13 +59,18 @@ export class Batches {
 
   /** Each budget passes on what its wait has left of the timeout. */
   async #runWithinBudgets({ items, timeoutMs }: BatchRequest): Promise<readonly BatchResult[]> {
-    const { responseBudget, writeBudget } = this.#modules;
-    const refused = "not-applied";
-    const user = items[0]?.user;
+    const { admission, responseBudget, writeBudget } = this.#modules;
+    const onRejected = (error: unknown): void => {
+      for (const item of items) {
+        const op = item.kind === "read" ? "read" : labelOfWrite(item.content, item.update);
+        admission.countRejected({ op, bucket: item.bucket }, error);
+      }
+    };
+    const claim = { refused: "not-applied", user: items[0]?.user, onRejected } as const;
     const { reads, writeBytes } = demandOf(items);
-    return this.#queue.run({ size: items.length, timeoutMs, refused, user }, (afterQueueMs) =>
-      responseBudget.run({ reads, timeoutMs: afterQueueMs, refused, user }, (afterReadsMs) =>
-        writeBudget.run({ size: writeBytes, timeoutMs: afterReadsMs, refused, user }, (leftMs) =>
+    return this.#queue.run({ size: items.length, timeoutMs, ...claim }, (afterQueueMs) =>
+      responseBudget.run({ reads, timeoutMs: afterQueueMs, ...claim }, (afterReadsMs) =>
+        writeBudget.run({ size: writeBytes, timeoutMs: afterReadsMs, ...claim }, (leftMs) =>
           this.#runAdmitted(items, leftMs),
         ),
       ),

@@ -90,14 +90,16 @@ export class Transactions {
     // A delayed request may be meant for a removed bucket of the same name. If it could be that old, wait briefly, so
     // that `checkNotDelayed` below sees whether the client has closed the connection.
     for (const write of writes) await this.#modules.reusedNames.awaitClientClose(write);
+    const onRejected = ({ code }: KvError): void =>
+      this.#modules.telemetry.metrics.requests.with("transaction", "strong", code).add();
     // The request passes three gates, each of which passes on the time that is left: the buckets' quotas, the limit on
     // the keys of running transactions, and the memory for values being written.
     const afterQuotas = (admitted: readonly WriteRequest[], timeoutMs: number | undefined) =>
-      this.#queue.run({ size: operations.length, timeoutMs, refused, user }, (leftMs) =>
+      this.#queue.run({ size: operations.length, timeoutMs, refused, user, onRejected }, (leftMs) =>
         afterQueue(admitted, leftMs),
       );
     const afterQueue = (admitted: readonly WriteRequest[], timeoutMs: number | undefined) =>
-      writeBudget.run({ size, timeoutMs, refused, user }, (leftMs) =>
+      writeBudget.run({ size, timeoutMs, refused, user, onRejected }, (leftMs) =>
         afterBudget(admitted, leftMs),
       );
     const afterBudget = async (

@@ -146,6 +146,9 @@ describe("a batch (N=3 R=W=2)", () => {
     const stuck = node.operations.batch({ items, timeoutMs: undefined });
     const error = await cluster.errorOf(node.operations.batch({ items, timeoutMs: 100 }));
     expect([error.code, error.outcome]).toEqual(["overloaded", "not-applied"]);
+    await cluster.errorOf(node.put("c", "x".repeat(2 ** 20), { timeoutMs: 100 }));
+    // The error budget counts both items, and the single write.
+    expect(node.telemetry.count("requests", "write", "lww", "overloaded")).toBe(3);
     await cluster.run(stuck);
   });
 
