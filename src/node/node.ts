@@ -523,12 +523,11 @@ function createConfigurationChanges(
   });
 }
 
-function memberStatusOf(
+function tombstoneGcOf(
   { antiEntropyKeysPerSecond, forgetAfterMs }: NodeOptions,
-  { cluster, control, environment: { clock }, persistent }: NodeParts,
-): MemberStatus {
-  const { coordinators, ownership, store, timestamps } = persistent;
-  const openedAt = clock.now();
+  { environment: { clock }, persistent: { ownership, store } }: NodeParts,
+  openedAt: number,
+): MemberStatus["tombstoneGc"] {
   // A timestamp that has never been set counts as being as old as this process.
   const ageMsOf = (timestamp: HlcTimestamp): number =>
     Math.round(
@@ -536,6 +535,22 @@ function memberStatusOf(
         ? clock.now() - openedAt
         : Math.max(0, clock.wallMs() - msOfTimestamp(timestamp)),
     );
+  const watermarkAgeMs = ageMsOf(store.watermark.local);
+  // The timestamp up to which the last complete scrub compared the replicas.
+  const { compared } = ownership.tombstoneGc.state;
+  return {
+    enabled: forgetAfterMs > 0 && antiEntropyKeysPerSecond > 0,
+    forgetAfterMs,
+    watermarkAgeMs,
+    scrubbedAgeMs: compared === NO_TIMESTAMP ? watermarkAgeMs : ageMsOf(compared),
+  };
+}
+
+function memberStatusOf(options: NodeOptions, parts: NodeParts): MemberStatus {
+  const { cluster, control, persistent } = parts;
+  const { clock } = parts.environment;
+  const { coordinators, ownership, store, timestamps } = persistent;
+  const openedAt = clock.now();
   return {
     get isMember() {
       return cluster.configManager.isMember;
@@ -571,6 +586,9 @@ function memberStatusOf(
     get diskRefusesCopies() {
       return !store.space.admits("repair");
     },
+    get quarantinedRecords() {
+      return store.quarantine.size;
+    },
     get stuckIntents() {
       return store.intents.keysUpTo(clock.now() - STUCK_INTENT_MS).length;
     },
@@ -578,15 +596,7 @@ function memberStatusOf(
       return ownership.copiers.inboundBlockers;
     },
     get tombstoneGc() {
-      const watermarkAgeMs = ageMsOf(store.watermark.local);
-      // The timestamp up to which the last complete scrub compared the replicas.
-      const { compared } = ownership.tombstoneGc.state;
-      return {
-        enabled: forgetAfterMs > 0 && antiEntropyKeysPerSecond > 0,
-        forgetAfterMs,
-        watermarkAgeMs,
-        scrubbedAgeMs: compared === NO_TIMESTAMP ? watermarkAgeMs : ageMsOf(compared),
-      };
+      return tombstoneGcOf(options, parts, openedAt);
     },
     get timestamp() {
       return Math.max(timestamps.lastAssigned, timestamps.reading());

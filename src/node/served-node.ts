@@ -98,6 +98,7 @@ export interface MemberStatus {
   readonly diskShortfall: DiskShortfall | undefined;
   /** How many keys a transaction has kept locked for longer than `STUCK_INTENT_MS`. */
   readonly stuckIntents: number;
+  readonly quarantinedRecords: number;
   /** The replicas from which copying the partitions in `arriving` has failed, and why. */
   readonly arrivingBlockers: readonly CopyBlocker[];
   readonly tombstoneGc: TombstoneGcView;

@@ -23,9 +23,13 @@ interface RepairReadRequest {
 /**
  * Reads the key from N − W + 1 other replicas, to replace a corrupt local record. A write that this replica
  * acknowledged is on W − 1 of the others, so at least one of those that respond has it. With N=3 and W=2, both others
- * must respond; one alone might be the one that missed the write. With W=1 there are never enough. A version on fewer
+ * must respond; one alone might be the one that missed the write. A version on fewer
  * than W replicas may be lost, but it was neither acknowledged nor returned by a read. A removed bucket is no longer
  * read, so its records need no recovery.
+ *
+ * Invariant: the result has every acknowledged write of which an intact copy exists. With W=1 that takes all other
+ * replicas, as in a resync; a write that only the corrupt record had is lost already. With N=1 nothing is repaired,
+ * because the key would silently read as absent.
  *
  * @returns undefined if too few other replicas responded.
  */
@@ -42,8 +46,8 @@ export function readFromOthers(query: RepairReadRequest): Promise<RepairRead | u
   const others: readonly NodeId[] = list.filter((node) => node !== replicas.self);
   // During a rebalance the list is longer than N. Each extra replica requires one more response, so that the responses
   // include as many of the previous replicas as before.
-  const needed = recoveryQuorum({ n, w }) + extra;
-  if (others.length < needed) return Promise.resolve(undefined);
+  const needed = Math.min(recoveryQuorum({ n, w }), n - 1) + extra;
+  if (n === 1 || others.length < needed) return Promise.resolve(undefined);
   const tally = new Tally({ replicas: others, needed });
   let merged: KvRecord | undefined;
   return new Promise((resolve) => {

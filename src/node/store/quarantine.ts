@@ -40,6 +40,10 @@ export class Quarantine {
     return this.#keys.size > 0 && this.#keys.has(latin1Text(key));
   }
 
+  get size(): number {
+    return this.#keys.size;
+  }
+
   get isEmpty(): boolean {
     return this.#keys.size === 0;
   }

@@ -222,14 +222,32 @@ test("a corrupt record of a removed bucket is dropped, and does not block a wipe
 });
 
 describe("a corrupt record under other quorum settings", () => {
+  test("N=3 W=1: it is repaired once all other replicas respond, not from a stale one alone", async () => {
+    const cluster = await VirtualCluster.open({ bucket: { r: 1, w: 1 }, options: NO_CACHE });
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    await cluster.run(n1.put("k", "old", { w: 3 }));
+    cluster.cut([n3], [n1, n2]);
+    await cluster.run(n1.put("k", "new", { w: 2 }));
+    n2.corruptRecord("k");
+    await cluster.run(n2.get("k"));
+    cluster.cut([n1], [n2]);
+    cluster.heal([n3], [n2]);
+    await cluster.time.advance(REPAIR_DELAY_MS + 10_000);
+    expect(n2.node?.memberStatus?.quarantinedRecords).toBe(1);
+    cluster.heal([n1], [n2]);
+    await cluster.time.runUntil(() => quarantinedCount(n2) === 0, { withinMs: 60_000 });
+    expect(cluster.valuesOnDisk("k")[1]).toBe("new");
+  });
+
   test.each([
-    ["N=3 W=1", 3, { n: 3, r: 3, w: 1 }],
     ["N=1", 1, { n: 1, r: 1, w: 1 }],
+    ["N=1 on three nodes", 3, { n: 1, r: 1, w: 1 }],
   ])(
     "%s: it cannot be repaired safely, so it stays quarantined and is never served",
     async (_name, nodes, bucket) => {
       const cluster = await VirtualCluster.open({ nodes, bucket, options: NO_CACHE });
-      const n1 = cluster.node(1);
+      const n1 =
+        cluster.nodes.find(({ id }) => id === cluster.preferenceList("k")[0]) ?? cluster.node(1);
       await cluster.run(n1.put("k", "v"));
       await cluster.time.advance(100);
       n1.corruptRecord("k");

@@ -154,7 +154,7 @@ describe("anti-entropy on corruption that no read has hit", () => {
     expect(cluster.node(2).telemetry.gauge("quarantinedRecords")).toBe(0);
   });
 
-  test("still reconciles the other replicas when the corrupt record cannot be repaired (W=1)", async () => {
+  test("still reconciles the other replicas when one has a corrupt record (W=1)", async () => {
     const cluster = await open({ bucket: { w: 1 }, options: { recordCacheBytes: 0 } });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n1.put("a", "old"));

@@ -397,7 +397,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     expect(recordsOf(n1)).toEqual(recordsOf(n3));
   });
 
-  test("recovers from an unrepairable corrupt record by salvaging its database and resyncing (W=1)", async () => {
+  test("recovers from an unrepaired corrupt record by salvaging its database and resyncing (W=1)", async () => {
     const options = { recordCacheBytes: 0 };
     const cluster = await VirtualCluster.open({ bucket: { r: 1, w: 1 }, options });
     const n1 = cluster.node(1);
@@ -406,7 +406,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     n1.corruptRecord("k");
     await cluster.run(n1.get("k"));
     await cluster.run(n1.put("k", "after"));
-    await cluster.time.advance(100_000);
+    await cluster.time.advance(100);
     expect(n1.telemetry.gauge("quarantinedRecords")).toBe(1);
     await restartOn(cluster, n1, new MemoryDisk(), {}, salvage);
     await cluster.untilConnected();
