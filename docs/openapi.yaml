@@ -3774,6 +3774,10 @@ components:
             type: [string, "null"],
             description: The id of the peer's half; null until the peer has joined.,
           }
+        condition:
+          description: The state, or `interrupted`, `behind`, `restored` or `peer-restored`.
+          type: string
+        waitingSeconds: { type: integer }
         restoredSite:
           description: The site that was restored from older data directories, until it is reseeded or promoted.
           enum: [local, peer]
@@ -4110,6 +4114,32 @@ components:
         failingWorkers:
           description: How many of this node's workers are in a crash loop. Absent if none is.
           type: integer
+        quarantinedRecords:
+          description: Corrupt records that await repair. Absent if there are none.
+          type: integer
+        options:
+          type: object
+          properties: { requestTimeoutMaxMs: { type: integer }, salvage: { type: boolean } }
+        credentials:
+          description: The node's users, TLS, secret and mirror credential files, if any.
+          type: object
+          properties:
+            checkedAgoMs: { type: integer }
+            secretChanged: { type: boolean }
+            unusable:
+              description: Only operators get the reason.
+              type: array
+              items:
+                type: object
+                properties: { files: { type: string }, reason: { type: string } }
+            certificate:
+              description: The first to expire in the node's chain.
+              type: object
+              properties:
+                subject: { type: string }
+                expiresAt: { type: string }
+                expiresInMs: { type: integer }
+                trusted: { type: boolean }
         stuckIntents:
           description: How many of this node's keys a transaction has held for over 10 s. Absent if there are none.
           type: integer

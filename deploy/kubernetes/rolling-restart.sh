@@ -9,6 +9,7 @@ Replaces the members' pods that differ from the StatefulSet, each once 'kv membe
   -n, --namespace NAME   default: that of the current context
   --all                  also replace pods that are up to date, as after a change of the cluster secret
   --accept-downtime      continue although some bucket cannot spare a replica
+  --ignore-files         continue although the old pods have unusable or expired credential files
   --timeout SECONDS      give up after this long without progress (default 600)"
 
 fail() {
@@ -16,7 +17,7 @@ fail() {
   exit "${2:-1}"
 }
 
-name="" namespace="" all="" accept="" timeout=600
+name="" namespace="" all="" accept="" ignore="" timeout=600
 while [ $# -gt 0 ]; do
   case $1 in
     -n | --namespace) namespace=${2:?$1 needs a name} && shift ;;
@@ -25,6 +26,7 @@ while [ $# -gt 0 ]; do
     --timeout=*) timeout=${1#*=} ;;
     --all) all=yes ;;
     --accept-downtime) accept=$1 ;;
+    --ignore-files) ignore=$1 ;;
     -h | --help) echo "$usage" && exit ;;
     -*) fail "unknown option $1; see --help" 2 ;;
     *) [ -z "$name" ] || fail "give only one StatefulSet" 2; name=${1#*/} ;;
@@ -69,7 +71,7 @@ ok_to_stop() {
   report="no running member can check $1" without_check=""
   for checker in $(select_pods "ready && \$1 != \"$1\"") "$1"; do
     code=0
-    report=$(kv_in "$checker" member ok-to-stop "$1" ${accept:+"$accept"}) || code=$?
+    report=$(kv_in "$checker" member ok-to-stop "$1" ${accept:+"$accept"} ${ignore:+"$ignore"}) || code=$?
     case $code in
       0) return 0 ;;
       9) return 1 ;;

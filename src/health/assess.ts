@@ -12,20 +12,26 @@ import { quotaNotes, restrictionsOf } from "./limits/restrictions.ts";
 import {
   blockedCopyProblems,
   intentProblems,
+  quarantineProblems,
   tombstoneGcNotes,
   workerProblems,
 } from "./limits/stalls.ts";
 import { lowReplicationNotes } from "./low-replication.ts";
 import { damageProblems, resyncProblems, salvageProblems } from "./lost-data.ts";
 import { dnsNotes } from "./network/dns.ts";
+import { credentialNotes, credentialProblems } from "./restart/credentials.ts";
+import { optionNotes } from "./restart/option-notes.ts";
 import { suspectedPeerProblems } from "./suspected-peers.ts";
 import { newestOf, progressText } from "./progress.ts";
 import { isUnrecognised, unrecognisedNodeProblem } from "./unrecognised-nodes.ts";
-import { isShutOut, upgradeNotes } from "./upgrade.ts";
+import { coordinatorReleaseNotes, isShutOut, upgradeNotes } from "./upgrade.ts";
+
+/** The threshold of the alert KvClockOffset. */
+const CLOCK_NOTICE_MS = 250;
 
 /**
  * Assesses the health of the cluster from the reports of all endpoints. Pure.
- * @param relayed the statuses of the members that are not among the endpoints
+ * @param relayed the statuses of the nodes that are not among the endpoints
  * @param usage the sizes of the buckets, without which no quota is checked
  */
 export function assessHealth(
@@ -49,7 +55,7 @@ export function assessHealth(
   const all = [...statuses, ...others];
   const absent = absentOf(all);
   const effects = newest === undefined ? [] : effectsOf(newest, absent);
-  const suspected = suspectedPeerProblems(statuses);
+  const suspected = suspectedPeerProblems(all);
   // A cluster that is still starting has no clients, so unavailable buckets are not reported.
   const isStarting = statuses.every(({ state }) => state === "starting");
   // For a node that was queried through another, the members' "cannot reach" finding is more precise.
@@ -58,7 +64,7 @@ export function assessHealth(
   const mirrors = mirrorFindings(mirrorViews, newest?.buckets);
   const problems = [
     ...(isStarting ? [] : effectProblems(effects, absent)),
-    ...reports
+    ...[...reports, ...others.flatMap(notReadyReport)]
       .filter(({ status }) => status === null || ![...unrecognised, ...shutOut].includes(status))
       .filter(({ endpoint, state }) => state !== "silent" || !unreached.has(endpoint))
       .flatMap(endpointProblems),
@@ -66,11 +72,12 @@ export function assessHealth(
       about(status.node, [unrecognisedNodeProblem(status, newest)]),
     ),
     ...accessProblems(all),
-    ...memberProblems(statuses),
+    ...memberProblems(all),
     ...suspected.problems,
-    ...clockProblems(statuses),
+    ...clockProblems(all),
     ...localProblems(all, newest),
-    ...disagreements(statuses),
+    // The others were queried later, so a newer configuration there is no disagreement.
+    ...disagreements(all.filter((one) => one.documentVersion <= (newest?.documentVersion ?? 0))),
     ...disagreement(
       all.filter((status) => USERS.of(status) !== ""),
       USERS,
@@ -83,11 +90,15 @@ export function assessHealth(
     notes: [
       ...suspected.notes,
       ...dnsNotes(all),
+      ...clockNotes(all),
+      ...all.flatMap(credentialNotes),
+      ...optionNotes(all),
+      ...coordinatorReleaseNotes(all),
       ...mirrors.notes,
       ...unmirroredNotes(newest?.buckets.map(({ name }) => name) ?? [], mirrorViews),
       ...(newest === undefined ? [] : quotaNotes(newest, usage)),
       ...(newest === undefined ? [] : tombstoneGcNotes(all, newest, absent.down)),
-      ...(isStarting ? [] : upgradeNotes(statuses)),
+      ...(isStarting ? [] : upgradeNotes(all)),
       ...(newest === undefined ? [] : lowReplicationNotes(newest)),
     ],
     transfer,
@@ -103,6 +114,12 @@ export function assessHealth(
   return { verdict: problems.length === 0 ? "healthy" : "unhealthy", summary, ...found };
 }
 
+/** What a node with a wrong clock or no contact would report if it were among the endpoints. */
+function notReadyReport(status: ClusterStatus): readonly EndpointReport[] {
+  const reason = status.clockProblem ?? status.cutOff ?? null;
+  return reason === null ? [] : [{ endpoint: status.node, state: "not-ready", status, reason }];
+}
+
 /** The problems that only the affected member knows about. */
 function localProblems(
   statuses: readonly ClusterStatus[],
@@ -111,7 +128,9 @@ function localProblems(
   const blocking = fullParticipants(statuses, newest);
   const checks: readonly ((status: ClusterStatus) => readonly Problem[])[] = [
     (status) => diskProblems(status, blocking.includes(status.node)),
+    credentialProblems,
     damageProblems,
+    quarantineProblems,
     salvageProblems,
     (status) => resyncProblems(status, statuses),
     blockedCopyProblems,
@@ -171,6 +190,20 @@ function differingClocks(
       advice: `Find out which clock is wrong and correct it: a node rejects requests while its clock differs from most members' clocks by more than ${clockOffsetMaxMs} ms.`,
     };
   });
+}
+
+/** Reports the largest skew that the nodes still tolerate. */
+function clockNotes(statuses: readonly ClusterStatus[]): readonly string[] {
+  return statuses
+    .flatMap(({ node, members, clockOffsetMaxMs }) =>
+      members
+        .filter(({ state }) => state === "connected")
+        .map(({ id, clockOffsetMs }) => ({ node, id, ms: Math.abs(clockOffsetMs ?? 0) }))
+        .filter(({ ms }) => ms > CLOCK_NOTICE_MS && ms <= clockOffsetMaxMs),
+    )
+    .toSorted((a, b) => b.ms - a.ms)
+    .slice(0, 1)
+    .map(({ node, id, ms }) => `the clocks of ${node} and ${id} differ by ${ms} ms: check NTP.`);
 }
 
 /** A value on which all members of a cluster must agree. */

@@ -6,7 +6,7 @@ import { namesText } from "./names.ts";
 import { canChange } from "./removal-advice.ts";
 
 /**
- * Reports keys that exist on only one disk, and a default bucket that still has the N of a smaller cluster. Both may be
+ * Reports keys that exist on only one disk, buckets with the N of a smaller cluster, and missing zones. All may be
  * intended, so they are notes rather than problems.
  */
 export function lowReplicationNotes(status: ClusterStatus): readonly string[] {
@@ -19,7 +19,36 @@ export function lowReplicationNotes(status: ClusterStatus): readonly string[] {
     ];
   }
   const single = buckets.filter(({ n }) => n === 1).map(({ name }) => name);
-  return [...(single.length === 0 ? [] : [singleCopies(single, status)]), ...belowDefaultN(status)];
+  return [
+    ...(single.length === 0 ? [] : [singleCopies(single, status)]),
+    ...belowDefaultN(status),
+    ...withoutSpare(status),
+    ...missingZones(status),
+  ];
+}
+
+/** A bucket that was created on two members keeps N=W=2 when the cluster grows. */
+function withoutSpare(status: ClusterStatus): readonly string[] {
+  const names = status.buckets
+    .filter(({ name, n, r, w }) => name !== DEFAULT_BUCKET && n === 2 && Math.max(r, w) === 2)
+    .map(({ name }) => name);
+  if (names[0] === undefined || status.members.length < 3) return [];
+  return [
+    `requests to ${namesText(names.map((name) => `'${name}'`))} need both of a key's replicas (N=2), so some fail while any node is down. ${resizeAdvice(names[0], status)}`,
+  ];
+}
+
+/** Zones change nothing while every member has every key, or all run on one host. */
+function missingZones({ buckets, members }: ClusterStatus): readonly string[] {
+  const ids = members.filter(({ zone }) => zone === null).map(({ id }) => id);
+  const hosts = new Set(members.map(({ peerAddress }) => peerAddress.replace(/:\d+$/, "")));
+  const hasChoice = members.length > 3 && buckets.some(({ n }) => n > 1 && n < members.length);
+  // An outage is not the time for a rebalance.
+  const isDegraded = members.some(({ state }) => state === "unreachable");
+  if (ids.length === 0 || hosts.size === 1 || !hasChoice || isDegraded) return [];
+  return [
+    `no zone is set for ${namesText(ids)}, so a key's replicas may share a rack or availability zone. Set zones with \`kv plan make --zone ID=ZONE,...\`.`,
+  ];
 }
 
 function singleCopies(names: readonly string[], status: ClusterStatus): string {

@@ -79,6 +79,18 @@ export function upgradeNotes(statuses: readonly ClusterStatus[]): readonly strin
     : [`An upgrade is in progress. ${sides.join(", ")}: ${advice(members, next)}.`];
 }
 
+/** Reports coordinator-only nodes on a release that no member runs. */
+export function coordinatorReleaseNotes(statuses: readonly ClusterStatus[]): readonly string[] {
+  const releases = upgradeOf(statuses).members.flatMap(({ release }) => release ?? []);
+  return statuses
+    .filter(({ role }) => role === "coordinator" && releases.length > 0)
+    .filter(({ version }) => !releases.map(withoutPatch).includes(withoutPatch(version)))
+    .map(
+      ({ node, version }) =>
+        `the coordinator-only node ${node} runs ${version}, unlike the members.`,
+    );
+}
+
 function advice(members: readonly MemberRelease[], next: MemberRelease): string {
   const unreachable = members.filter(({ reached }) => !reached).map(({ id }) => id);
   return unreachable.length === 0

@@ -8,8 +8,20 @@ interface LiveViewModules {
   readonly isDraining: () => boolean;
   readonly node: ServedNode;
   readonly isDamaged: () => boolean;
+  readonly credentials?: NodeView["credentials"];
   readonly failingWorkers?: () => number;
 }
+
+/** The optional fields that a view takes from `memberStatus` as they are. */
+const MEMBER_FIELDS = [
+  "tombstoneGc",
+  "arrivingBlockers",
+  "salvageLoss",
+  "stuckIntents",
+  "quarantinedRecords",
+  "drain",
+  "timestamp",
+] as const satisfies readonly (keyof NodeView)[];
 
 /**
  * Implements `NodeView`, from which the HTTP layer renders the node's status. Whatever can change is a getter, so
@@ -19,7 +31,7 @@ interface LiveViewModules {
 export function liveView(config: Config, modules: LiveViewModules): NodeView {
   const { access, isDamaged, isDraining, node } = modules;
   const status = node.memberStatus;
-  return {
+  const view: NodeView = {
     ...constantsOf(config),
     get access() {
       return access();
@@ -48,12 +60,6 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     get diskRefusesCopies() {
       return status?.diskRefusesCopies ?? false;
     },
-    get tombstoneGc() {
-      return status?.tombstoneGc;
-    },
-    get arrivingBlockers() {
-      return status?.arrivingBlockers;
-    },
     get arrivingProgress() {
       return status?.arrivingProgress;
     },
@@ -63,14 +69,8 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     get resync() {
       return status?.resync;
     },
-    get salvageLoss() {
-      return status?.salvageLoss;
-    },
     get failingWorkers() {
       return modules.failingWorkers?.();
-    },
-    get stuckIntents() {
-      return status?.stuckIntents;
     },
     get isDamaged() {
       return isDamaged();
@@ -84,17 +84,15 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     get awaited() {
       return status?.awaited ?? [];
     },
-    get drain() {
-      return status?.drain;
-    },
-    get timestamp() {
-      return status?.timestamp;
-    },
     get upgrade() {
       return node.upgrade;
     },
+    credentials: modules.credentials,
     ...methodsOf(node),
   };
+  for (const field of MEMBER_FIELDS)
+    Object.defineProperty(view, field, { enumerable: true, get: () => status?.[field] });
+  return view;
 }
 
 type Method =
@@ -127,7 +125,8 @@ function stateOf({ hasClusterConfig, memberStatus }: ServedNode): NodeView["stat
 
 function constantsOf(
   config: Config,
-): Pick<NodeView, "clockOffsetMaxMs" | "clusterId" | "id" | "role" | "version"> {
-  const { clockOffsetMaxMs, clusterId, id, role } = config;
-  return { clockOffsetMaxMs, clusterId, id, role, version: VERSION };
+): Pick<NodeView, "clockOffsetMaxMs" | "clusterId" | "id" | "options" | "role" | "version"> {
+  const { clockOffsetMaxMs, clusterId, id, requestTimeoutMaxMs, role, salvage } = config;
+  const options = { requestTimeoutMaxMs, salvage };
+  return { clockOffsetMaxMs, clusterId, id, options, role, version: VERSION };
 }

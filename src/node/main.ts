@@ -18,6 +18,7 @@ import { CoordinatorNode, ephemeralNodeId } from "./coordinator-node.ts";
 import { drain } from "./drain.ts";
 import { suspendAwareClock } from "./io/suspend-aware-clock.ts";
 import { Certificates } from "./io/certificates.ts";
+import { watchCredentials } from "./io/credential-watch.ts";
 import { Diagnostics } from "./io/debug/diagnostics.ts";
 import { Console } from "./io/http/console/console.ts";
 import { ownReport } from "./io/http/response/node-report.ts";
@@ -142,8 +143,10 @@ export async function startNode(
   let draining = false;
   // `mark` is a fingerprint of the users file, by which operators find a node whose file is outdated.
   const access = (): AccessView => ({ clients: config.tlsClients, users: users?.mark });
+  const credentials = watchCredentials(config, { ...resources, clock: systemClock });
   const view = liveView(config, {
     access,
+    credentials: credentials.status,
     failingWorkers: () => workers?.failing ?? 0,
     isDamaged: () => storage?.isDamaged === true,
     isDraining: () => draining,
@@ -160,9 +163,7 @@ export async function startNode(
   });
   // From now on, peers can request this node's status report.
   node.reports.open(() => ownReport(view, traffic.recent, processOf(config, node, resources)));
-  certificates?.watch();
-  users?.watch();
-  mirrorLink.watch();
+  for (const watched of [certificates, credentials, users, mirrorLink]) watched?.watch();
   traffic.start();
   if (storage !== undefined) priority.start();
   telemetry.log.info({ listen: api.address, usersFile: config.users }, "node is ready");
@@ -171,7 +172,7 @@ export async function startNode(
     workers?.announceStop();
     telemetry.log.info({}, "node is draining");
     await drainRequests(config, { api, node }, telemetry);
-    for (const watched of [certificates, users, mirrorLink]) watched?.close();
+    for (const watched of [certificates, credentials, users, mirrorLink]) watched?.close();
     traffic.stop();
     priority.stop();
     await node.close();

@@ -166,6 +166,7 @@ export class Mirroring {
       if (mirrors?.get(bucket)?.id === mirror.id) continue;
       worker.stop();
       this.#workers.delete(bucket);
+      this.service.phaseBegunAt.delete(bucket);
       // This deletes the stored checkpoint, the mirror's progress. A failure is harmless: a checkpoint has the id of
       // its mirror, so a later mirror ignores it.
       this.member.drop(bucket).catch(() => {});
@@ -176,6 +177,7 @@ export class Mirroring {
       if (known?.mirror.revision === mirror.revision) continue;
       const worker = known?.worker ?? new MirrorWorker(bucket, this.#options, this.#modules);
       this.#workers.set(bucket, { worker, mirror });
+      this.service.phaseBegunAt.set(bucket, this.#modules.clock.now());
       if (known === undefined) worker.start();
       // A read-only site cannot revoke a client's lease, a `strong` value with a TTL, and just drops its timer. The new
       // phase may be writable, so have `LeaseRevoker` restore the timers from the stored leases.

@@ -242,13 +242,13 @@ export const METRICS = {
   certificateExpiry: {
     kind: "gauge",
     name: "kv_certificate_expiry_timestamp_seconds",
-    help: "Expiry time of the --tls-cert certificate in use; 0 without one",
+    help: "First expiry in the certificate chain, CA included; 0 without TLS",
     labels: [],
   },
   unusableFiles: {
     kind: "gauge",
     name: "kv_unusable_files",
-    help: "1 while the node cannot reload its users, certificate or mirror credential files and keeps using their previous content",
+    help: "1 while the node cannot reload its users, certificate, secret or mirror credential files and keeps using their previous content",
     labels: ["files"],
   },
   combinedOperations: {
@@ -536,6 +536,12 @@ export const METRICS = {
     name: "kv_mirror_state",
     help: "Always 1; the labels give this site's role in a bucket's mirror, and the mirror's state",
     labels: ["bucket", "role", "state"],
+  },
+  mirrorCondition: {
+    kind: "gauge",
+    name: "kv_mirror_condition",
+    help: "Always 1; the state that kv status shows, such as interrupted",
+    labels: ["bucket", "condition"],
   },
   mirrorLag: {
     kind: "gauge",

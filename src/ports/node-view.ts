@@ -1,4 +1,5 @@
 import type { MirrorStatus } from "../core/mirror/status.ts";
+import type { CredentialStatus } from "../core/access/credential-status.ts";
 import type { BucketProperties } from "../core/buckets/bucket.ts";
 import type { ScarceResource, DiskShortfall } from "../core/limits/free-space.ts";
 import type { BucketName, NodeId } from "../core/ids.ts";
@@ -144,6 +145,11 @@ export interface NodeView {
   readonly isDamaged: boolean;
   /** How many of the node's workers are in a crash loop. */
   readonly failingWorkers?: number | undefined;
+  /** How many corrupt records await repair. */
+  readonly quarantinedRecords?: number | undefined;
+  /** Also starts a new check of the files. */
+  readonly credentials?: (() => CredentialStatus | undefined) | undefined;
+  readonly options?: { readonly requestTimeoutMaxMs: number; readonly salvage: boolean };
   /** How many of its keys a transaction has held for too long. */
   readonly stuckIntents?: number | undefined;
   /** undefined unless a salvage has left something for an operator to decide. */

@@ -7,6 +7,7 @@ import { systemClock } from "../../src/node/io/system-clock.ts";
 import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
 import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";
+import { run } from "../support/processes/run.ts";
 import { needs } from "../support/needs.ts";
 
 describe.skipIf(!needs("openssl"))("certificate files", () => {
@@ -35,6 +36,44 @@ describe.skipIf(!needs("openssl"))("certificate files", () => {
     const days = ((telemetry.gauge("certificateExpiry") ?? 0) - Date.now() / 1_000) / (24 * 3_600);
     expect(days).toBeGreaterThan(1.9);
     expect(days).toBeLessThanOrEqual(2);
+  });
+
+  test("the first expiry in the chain counts, and that of an unused or renewed CA does not", async () => {
+    const expired = async (name: string): Promise<string> => {
+      const [path, out] = [join(folder, name), join(folder, "expired")];
+      run(
+        "openssl",
+        "x509",
+        "-in",
+        `${path}.pem`,
+        "-key",
+        `${path}.key`,
+        "-days",
+        "0",
+        "-out",
+        out,
+      );
+      return readFile(out, "utf8");
+    };
+    const statusWith = async (bundle: string) => {
+      const [tlsCa, telemetry] = [join(folder, "bundle"), new RecordingTelemetry()];
+      await writeFile(tlsCa, bundle);
+      const { status } = await Certificates.open(
+        { ...files, tlsCa },
+        { clock: systemClock, telemetry },
+      );
+      expect(telemetry.gauge("certificateExpiry")).toBe(Date.parse(status.expiresAt) / 1_000);
+      return { ...status, isValid: status.expiresInMs > 0 };
+    };
+    CertificateAuthority.create(folder, "unused");
+    const [old, unused] = [await expired("authority"), await expired("unused")];
+    const current = await readFile(files.tlsCa, "utf8");
+    expect(await statusWith(old)).toMatchObject({ isValid: false, subject: "CN=authority" });
+    expect(await statusWith(unused + old + current)).toMatchObject({
+      isValid: true,
+      trusted: true,
+    });
+    expect(await statusWith(unused)).toMatchObject({ isValid: true, trusted: false });
   });
 
   test("a CA file may bundle several certificates, but is rejected if one is corrupt", async () => {

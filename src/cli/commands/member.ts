@@ -153,7 +153,8 @@ function addOkToStop(group: KvCommand, { signal }: Shell): void {
     .argument("<ID...>", "the node, or several that would be down together", nodeIds)
     .summary("check whether a node can be stopped without failing requests")
     .description(
-      "Checks that the other nodes could still read and write every bucket at its R and W. A node that the others " +
+      "Checks that the other nodes could still read and write every bucket at its R and W, and that the " +
+        "node's users, TLS and secret files would let it rejoin. A node that the others " +
         "report as down may be stopped, if at least half of the members respond. One endpoint is enough. " +
         "The check reserves nothing, so run one restart at a time. " +
         "Exit code 0: ok. 9: not now, as printed. 4: some bucket cannot spare the node even in a healthy cluster. " +
@@ -165,6 +166,7 @@ function addOkToStop(group: KvCommand, { signal }: Shell): void {
       "--accept-downtime",
       "let requests fail in buckets that cannot spare the node, if all other members are healthy",
     )
+    .option("--ignore-files", "skip the check of the files, if the next start uses others")
     .examples(
       "kv member ok-to-stop n3 --wait && systemctl restart quorate",
       "kv member ok-to-stop n1 n4         # a whole zone",

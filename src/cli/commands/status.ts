@@ -8,8 +8,9 @@ import { printProblems } from "../output/problems.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { Shell } from "../shell.ts";
 import { servesAll } from "../../health/effects.ts";
+import { shownState } from "../../core/mirror/shown-state.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
-import { lagText, mirrorsOf, shownState } from "../../health/convergence/mirrors.ts";
+import { lagText, mirrorsOf } from "../../health/convergence/mirrors.ts";
 import { exceptionsText } from "../../health/limits/restrictions.ts";
 import { examine } from "../status/examine.ts";
 import { relayedStatuses } from "../status/peer-reports.ts";
@@ -35,7 +36,7 @@ export function addStatus(program: KvCommand, shell: Shell): void {
     .command("status")
     .summary("check the health of the cluster")
     .description(
-      "Queries every endpoint in -e, and through them the other members. Prints what is wrong, " +
+      "Queries every endpoint in -e, and through them the other nodes. Prints what is wrong, " +
         "which buckets clients cannot read or write, and what to do. " +
         "If available, also prints the estimated keys and size of the largest buckets and of each member, " +
         "which members are behind, when each was last verified, and the state and lag of each mirror. " +

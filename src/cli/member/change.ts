@@ -6,6 +6,7 @@ import { addressText } from "../../core/address.ts";
 import type { MemberChange } from "../../core/layout/member-change.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { CHANGE_MS_MAX } from "../key-options.ts";
+import { warnIfRefused } from "../plan/make.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
 import { endpointsOf, type GlobalFlags } from "../settings/global-flags.ts";
@@ -46,12 +47,14 @@ export async function changeMembers(
   const endpoints = endpointsOf(flags);
   await using client = await openClient(flags);
   if (flags.dryRun === true) {
-    const newest = newestOf(await queryStatuses(client, endpoints, signal));
+    const statuses = await queryStatuses(client, endpoints, signal);
+    const newest = newestOf(statuses);
     if (newest === undefined) {
       throw new CliError(EXIT.unreachable, "no node responded", "`kv status` shows why.");
     }
     const preview = () => client.admin.makePlan({ ...planOf(requested), dryRun: true }, { signal });
     await showMoves(output, requested, newest, supportsPlans(newest) ? await preview() : undefined);
+    await warnIfRefused(output, statuses);
     return EXIT.ok;
   }
   const deadline = performance.now() + (flags.timeout ?? Infinity);

@@ -4,6 +4,7 @@ import { listed, namesText } from "../../health/names.ts";
 import { layoutOf } from "../../health/placement.ts";
 import {
   checkStop,
+  withRestartCheck,
   type ClusterSnapshot,
   type StopCheck,
 } from "../../health/restart/ok-to-stop.ts";
@@ -17,10 +18,15 @@ export const STOP_WAIT_MS = 600_000;
 const POLL_MS = 1_000;
 /** A node waits up to a second for the reports of the others. */
 const REQUEST_TIMEOUT_MS = 3_000;
+const FILES_POLL_MS = 200;
+const FILES_POLLS_MAX = 10;
 const EXIT_CODES = { safe: EXIT.ok, unsafe: EXIT.checkFailed, downtime: EXIT.conflict } as const;
+const FILES_ADVICE =
+  "Correct the files, which needs no restart. If the next start uses other files, or there is none, add --ignore-files.";
 
 export interface StopFlags extends GlobalFlags {
   readonly acceptDowntime?: boolean;
+  readonly ignoreFiles?: boolean;
   readonly wait?: boolean;
   readonly timeout?: number;
 }
@@ -30,28 +36,41 @@ export async function okToStop(
   ids: readonly string[],
   { flags, output, signal }: { flags: StopFlags; output: Output; signal: AbortSignal },
 ): Promise<number> {
-  const { acceptDowntime = false, wait = false, timeout } = flags;
+  const { acceptDowntime = false, ignoreFiles = false, wait = false, timeout } = flags;
   if (timeout !== undefined && !wait) throw new CliError(EXIT.usage, "--timeout needs --wait");
   const deadline = performance.now() + (wait ? (timeout ?? STOP_WAIT_MS) : 0);
   await using client = await openClient(flags);
   for (let noted = ""; ; await sleep(POLL_MS, undefined, { signal })) {
     let obstacle: string;
     try {
-      const snapshot = await bestSnapshot(client, endpointsOf(flags), signal);
+      const snapshot = await freshSnapshot(() => bestSnapshot(client, endpointsOf(flags), signal));
       requireCheckable(snapshot, ids);
-      const check = checkStop(snapshot, ids, acceptDowntime);
+      const quorums = checkStop(snapshot, ids, acceptDowntime);
+      const check = ignoreFiles ? quorums : withRestartCheck(quorums, snapshot, ids);
       if (check.verdict !== "unsafe" || performance.now() >= deadline) {
         const result = { nodes: ids, ...check };
         await output.list(result, [result], () => printCheck(output, ids, check));
         return EXIT_CODES[check.verdict];
       }
-      obstacle = check.causes.join("; ");
+      obstacle = check.causes.join("; ") + (check.cannotRejoin ? `. ${FILES_ADVICE}` : "");
     } catch (error) {
       if (!isTransient(error) || performance.now() >= deadline) throw error;
       obstacle = errorLine(error);
     }
     if (obstacle !== noted) await output.note(`waiting: ${obstacle}`);
     noted = obstacle;
+  }
+}
+
+/** Repeats the query until the nodes have read their files again, which may have been edited a moment ago. */
+async function freshSnapshot(query: () => Promise<ClusterSnapshot>): Promise<ClusterSnapshot> {
+  const begun = performance.now();
+  for (let polls = 1; ; polls++) {
+    const elapsedMs = performance.now() - begun;
+    const snapshot = await query();
+    const ages = snapshot.nodes.map(({ status }) => status?.credentials?.checkedAgoMs ?? 0);
+    if (Math.max(...ages) <= elapsedMs || polls === FILES_POLLS_MAX) return snapshot;
+    await sleep(FILES_POLL_MS);
   }
 }
 
@@ -124,7 +143,7 @@ function requireCheckable({ source, nodes }: ClusterSnapshot, ids: readonly stri
 function printCheck(
   output: Output,
   ids: readonly string[],
-  { verdict, effects, causes }: StopCheck,
+  { verdict, effects, causes, cannotRejoin }: StopCheck,
 ): Promise<void> {
   const names = listed(ids);
   const { green, red } = output.colors;
@@ -133,6 +152,7 @@ function printCheck(
     verdict === "safe" ? green(`ok to stop ${names}`) : red(`not ok to stop ${names}`),
     ...details.map((line) => `  ${output.plain(line)}`),
   ];
+  if (cannotRejoin) lines.push(FILES_ADVICE);
   if (verdict === "downtime") {
     lines.push("Waiting does not help: too few replicas would remain even in a healthy cluster.");
     lines.push("If these requests may fail, add --accept-downtime.");

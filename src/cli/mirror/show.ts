@@ -1,6 +1,6 @@
 import { differencesText } from "../../core/mirror/properties.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
-import { shownState } from "../../health/convergence/mirrors.ts";
+import { shownState } from "../../core/mirror/shown-state.ts";
 import { sizeText } from "../../core/config/byte-size.ts";
 import type { Output } from "../output/output.ts";
 import { namesByText } from "./context.ts";

@@ -1,12 +1,19 @@
 import type { RequestOptions } from "../../client/calls/call-options.ts";
-import type { KvClient, Plan, PlanRequest, PlanStatus } from "../../client/client.ts";
+import type {
+  ClusterStatus,
+  KvClient,
+  Plan,
+  PlanRequest,
+  PlanStatus,
+} from "../../client/client.ts";
 import { hasCode } from "../../core/errors.ts";
 import { toConfirm } from "../../health/plans/confirming.ts";
 import { weakenedBuckets } from "../../health/plans/lost-guarantees.ts";
 import { isReached } from "../../health/plans/reached.ts";
+import { canChange } from "../../health/removal-advice.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { CHANGE_MS_MAX } from "../key-options.ts";
-import { waitForRebalance } from "../status/wait-for-rebalance.ts";
+import { queryStatuses, waitForRebalance } from "../status/wait-for-rebalance.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
 import type { Output } from "../output/output.ts";
@@ -43,6 +50,7 @@ export async function makePlan(
   if (isDry || !output.forPrograms) await showPlan(output, preview);
   await warnOfLowerN(client, output, { plan: preview.plan, ...options });
   if (isDry) {
+    await warnIfRefused(output, await queryStatuses(client, endpointsOf(flags), shell.signal));
     const nothing = preview.plan === null ? "nothing would move, and " : "";
     await output.note(`${nothing}nothing was changed`);
     return EXIT.ok;
@@ -87,6 +95,15 @@ export async function waitForPlan(
   const stop = left.length === 0 ? "" : `; ${left.join(", ")} can be stopped`;
   await output.note(`the change is complete${stop}`);
   return EXIT.ok;
+}
+
+/** A dry run needs only one node, whereas the members must agree on the change itself. */
+export async function warnIfRefused(
+  output: Output,
+  statuses: readonly ClusterStatus[],
+): Promise<void> {
+  if (statuses.length === 0 || statuses.some(canChange)) return;
+  await output.warn("this change would be refused now: too few members are up; see `kv status`");
 }
 
 /** Warns of the guarantees that buckets lose by a plan that lowers their N. */

@@ -2,7 +2,6 @@ import { GET_ONCE, type RequestOptions } from "../../client/calls/call-options.t
 import type { ClusterStatus, KvClient } from "../../client/client.ts";
 import { jsonObject } from "../../client/responses/response.ts";
 import { hasCode } from "../../core/errors.ts";
-import { isDiskFull } from "../../health/limits/disks.ts";
 import { newestOf } from "../../health/progress.ts";
 import type { EndpointReport } from "../../health/report.ts";
 import type { ProcessView } from "../../ports/node-view.ts";
@@ -30,7 +29,7 @@ export async function peerReports(
 }
 
 /**
- * The statuses of the reachable members that are not among the endpoints. Only a member itself knows of its full disk,
+ * The statuses of the reachable nodes that are not among the endpoints. Only a node itself knows of its full disk,
  * its resync and its progress in a rebalance. Empty if they cannot be fetched.
  */
 export async function relayedStatuses(
@@ -40,18 +39,21 @@ export async function relayedStatuses(
 ): Promise<readonly ClusterStatus[]> {
   const statuses = reports.flatMap(({ status }) => status ?? []);
   const newest = newestOf(statuses);
-  const endpoint = reports.find(({ status }) => status === newest)?.endpoint;
-  if (newest === undefined || endpoint === undefined) return [];
-  const isMissing = (id: string): boolean => !statuses.some(({ node }) => node === id);
-  if (!newest.members.some(({ id, state }) => isMissing(id) && state !== "unreachable")) return [];
+  if (newest === undefined) return [];
+  // Only a member collects the reports of coordinator-only nodes.
+  const source = statuses.find(
+    (it) => it.coordinators?.length && it.clusterId === newest.clusterId,
+  );
+  const endpoint = reports.find(({ status }) => status === (source ?? newest))?.endpoint;
+  const missing = [
+    ...newest.members.filter(({ state }) => state !== "unreachable").map(({ id }) => id),
+    ...(source?.coordinators ?? []),
+  ].filter((id) => !statuses.some(({ node }) => node === id));
+  if (endpoint === undefined || missing.length === 0) return [];
   const peers = await peerReports(client, endpoint, options).catch(() => []);
   options.signal?.throwIfAborted();
-  return (
-    peers
-      .flatMap(({ status }) => status ?? [])
-      .filter(({ node }) => isMissing(node) && newest.members.some(({ id }) => id === node))
-      // A member with a full disk may be unable to store the newest configuration.
-      .filter((status) => status.documentVersion === newest.documentVersion || isDiskFull(status))
-      .map((status) => ({ ...status, buckets: newest.buckets }))
-  );
+  return peers
+    .flatMap(({ status }) => status ?? [])
+    .filter(({ node }) => missing.includes(node))
+    .map((status) => ({ ...status, buckets: newest.buckets }));
 }

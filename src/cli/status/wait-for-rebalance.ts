@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { KvClient } from "../../client/client.ts";
 import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
 import { CliError, EXIT } from "../exit-code.ts";
+import { isDiskFull } from "../../health/limits/disks.ts";
 import { PLAN_CONTINUES, withConsequence } from "../interrupted-change.ts";
 import type { Output } from "../output/output.ts";
 import { examine } from "./examine.ts";
@@ -90,5 +91,9 @@ export async function queryProgress(
   const options = { timeoutMs: POLL_TIMEOUT_MS, signal };
   const reports = await Promise.all(endpoints.map((one) => examine(client, one, options)));
   const relayed = await relayedStatuses(client, reports, options);
-  return [...reports.flatMap(({ status }) => status ?? []), ...relayed];
+  const statuses = reports.flatMap(({ status }) => status ?? []);
+  const version = newestOf(statuses)?.documentVersion;
+  const members = relayed.filter(({ role }) => role !== "coordinator");
+  // A member with a full disk may be unable to store the newest configuration.
+  return [...statuses, ...members.filter((it) => it.documentVersion === version || isDiskFull(it))];
 }

@@ -1,3 +1,4 @@
+import type { CredentialStatus } from "../../core/access/credential-status.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { jsonObject } from "../responses/response.ts";
 import type { Bucket } from "./bucket-calls.ts";
@@ -30,6 +31,12 @@ export interface ClusterStatus {
   readonly cutOff?: string | null;
   /** How many of its workers keep crashing; absent if none does. */
   readonly failingWorkers?: number;
+  /** How many of its records are corrupt and await repair; absent if there are none. */
+  readonly quarantinedRecords?: number;
+  /** Absent if the node has no users, TLS, secret or mirror credential files. Older nodes omit it. */
+  readonly credentials?: CredentialStatus;
+  /** The options that `kv status` checks. Older nodes omit it. */
+  readonly options?: { readonly requestTimeoutMaxMs: number; readonly salvage: boolean };
   /** How many of its keys a transaction has held for over 10 s; absent if there are none. */
   readonly stuckIntents?: number;
   /** Set while the node is resyncing and its replica serves no reads in some partitions; null if it is in sync. */

@@ -47,7 +47,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
     "log operations and commits that take at least this long, with a breakdown of the time; rate-limited",
   requestTimeoutMs: "default timeout of a read or write of keys",
   requestTimeoutMaxMs:
-    "upper limit on the timeout of a read or write; use the same value on every node, because a node waits this long before it resyncs lost data",
+    "upper limit on the timeout of a read or write; a node waits this long before it resyncs lost data",
   spareDelayMs:
     "wait for a replica before a hedged request, which a budget may prevent; the 99th percentile of response times applies if lower. Listings have their own delays",
   spareDelayMinMs: "minimum wait before sending a hedged request, unless --spare-delay-ms is lower",

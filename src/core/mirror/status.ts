@@ -24,6 +24,10 @@ export interface MirrorStatus {
    * was restored.
    */
   readonly state: Exclude<MirrorPhase, "removed"> | "detached" | "paused";
+  /** `state`, or more precisely `interrupted`, `behind`, `restored` or `peer-restored`. Releases up to 0.8.0 omit it. */
+  readonly condition?: string;
+  /** In a member's status: for how long it has seen the mirror `waiting`. */
+  readonly waitingSeconds?: number;
   readonly writable: boolean;
   readonly peerUrls: readonly string[];
   readonly epoch: number;

@@ -1,17 +1,16 @@
 import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
 import { excessiveOffsetMs, offsetText } from "../../core/mirror/clock-offset.ts";
 import { differencesText } from "../../core/mirror/properties.ts";
+import { LAG_SECONDS_MAX, shownState } from "../../core/mirror/shown-state.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import type { Health, Problem } from "../report.ts";
 import { durationText } from "../usage-text.ts";
 import { sizeText } from "../../core/config/byte-size.ts";
 
 // The same thresholds as in the alert rules.
-const LAG_SECONDS_MAX = 60;
+const WAITING_SECONDS_MAX = 300;
 const RETAINED_RATIO_MAX = 0.8;
 
-/** A failure that is shorter than this leaves a mirror `active`. */
-const INTERRUPTED_SECONDS = 5;
 const NAMES_MAX = 10;
 
 /** Merges the members' views. An isolated member's lag keeps growing, so the view with the least lag counts. */
@@ -29,20 +28,12 @@ export function mirrorsOf(statuses: readonly ClusterStatus[]): readonly MirrorSt
     const retainedBytes = Math.max(view.retainedBytes, other.retainedBytes);
     // A member without the configuration lease rejects writes, but its site may accept them.
     const writable = view.writable || other.writable;
-    merged.set(view.bucket, { ...(isFresher ? view : other), retainedBytes, writable });
+    // A member that has restarted counts from its start.
+    const waitingSeconds = Math.max(view.waitingSeconds ?? 0, other.waitingSeconds ?? 0);
+    const waiting = waitingSeconds > 0 && { waitingSeconds };
+    merged.set(view.bucket, { ...(isFresher ? view : other), retainedBytes, writable, ...waiting });
   }
   return [...merged.values()];
-}
-
-/** The state for people. The `state` of the JSON and the metrics is `active` even while nothing is replicated. */
-export function shownState(mirror: MirrorStatus): string {
-  const { lagSeconds, peerLagSeconds, problem, restoredSite, state } = mirror;
-  if (restoredSite === "local") return "restored";
-  if (restoredSite === "peer") return "peer-restored";
-  if (state !== "active") return state;
-  const lag = Math.max(lagSeconds ?? 0, peerLagSeconds ?? 0);
-  if (problem !== null && (lagSeconds === null || lag > INTERRUPTED_SECONDS)) return "interrupted";
-  return lag > LAG_SECONDS_MAX ? "behind" : state;
 }
 
 export function lagText(seconds: number | null): string {
@@ -103,6 +94,12 @@ function replicationProblem(mirror: MirrorStatus): Problem | undefined {
     advice,
   });
   const isRestored = mirror.restoredSite !== undefined;
+  if (!isRestored && (mirror.waitingSeconds ?? 0) > WAITING_SECONDS_MAX) {
+    return found(
+      `has been waiting for the other site for over ${WAITING_SECONDS_MAX / 60} minutes`,
+      `No write is replicated. Run \`kv status\` at the other site, or \`kv mirror add ${bucket} --from URLS${mirror.role === "two-way" ? " --two-way" : ""}\` if it has no mirror. To continue without that site, run \`kv mirror rm ${bucket} --yes\` here, which keeps the keys.`,
+    );
+  }
   if (!isRestored && (state === "paused" || state === "waiting")) return undefined;
   if (isRestored || state === "detached" || state === "diverged") {
     // The node's text already names the command and the site.

@@ -5,6 +5,9 @@ import { namesText } from "../names.ts";
 import type { Restriction } from "../report.ts";
 import { sizeText } from "../../core/config/byte-size.ts";
 
+/** The threshold of the alert KvQuotaNearlyFull. */
+const NEARLY_FULL = 0.9;
+
 /** What each cause means for a bucket, in the singular and the plural. */
 const CONSEQUENCES: Readonly<Record<Restriction["cause"], readonly [string, string]>> = {
   "data-lost": ["rejects all requests after a salvage", "reject all requests after a salvage"],
@@ -79,7 +82,7 @@ export function hasQuotas({ buckets }: Pick<ClusterStatus, "buckets">): boolean 
 }
 
 /**
- * Reports full buckets, and those whose quota could not be checked. A full bucket is not a problem of the cluster:
+ * Reports full and nearly full buckets, and those whose quota could not be checked. A full bucket is not a problem of the cluster:
  * scripts wait for a healthy verdict between restarts, and a tenant must not be able to stop them.
  */
 export function quotaNotes(
@@ -91,7 +94,16 @@ export function quotaNotes(
     .filter(({ name, quotaBytes }) => quotaBytes !== undefined && !measured.has(name))
     .map(({ name }) => `'${name}'`);
   const unchecked = `the quota of ${namesText(unknown)} was not checked, because no member has reported a size yet`;
-  return [...fullBucketNotes(fullBuckets(usage)), ...(unknown.length === 0 ? [] : [unchecked])];
+  const nearlyFull = (usage?.buckets ?? []).flatMap(({ name, quota }) => {
+    const ratio = quota ? quota.usedBytes / quota.bytes : 0;
+    return ratio > NEARLY_FULL && ratio < 1 ? [`'${name}'`] : [];
+  });
+  const warning = `over ${100 * NEARLY_FULL}% of the quota of ${namesText(nearlyFull)} is used; at 100%, writes that add data are rejected`;
+  return [
+    ...fullBucketNotes(fullBuckets(usage)),
+    ...(nearlyFull.length === 0 ? [] : [warning]),
+    ...(unknown.length === 0 ? [] : [unchecked]),
+  ];
 }
 
 export function fullBuckets(usage: ClusterUsage | undefined): readonly BucketUsage[] {

@@ -46,6 +46,22 @@ export function intentProblems({ node, stuckIntents = 0 }: ClusterStatus): Probl
   ];
 }
 
+/** Reports corrupt records that are not repaired yet. A corrupt database has a finding of its own. */
+export function quarantineProblems(status: ClusterStatus): Problem[] {
+  const { damaged, members, node, quarantinedRecords: count = 0 } = status;
+  if (count === 0 || damaged === true) return [];
+  const repair =
+    members.length === 1
+      ? "No other node has a copy, so"
+      : "It repairs them after --request-timeout-max-ms, once their other replicas are up and in sync. If they stay although all other members are healthy, as with N=1,";
+  return [
+    {
+      what: `${node} has ${count === 1 ? "a corrupt record" : `${count} corrupt records`} in quarantine, and serves no reads of such keys`,
+      advice: `${repair} restart ${node} once with --salvage true, which drops the corrupt records. Its log names their buckets.`,
+    },
+  ];
+}
+
 /** Reports workers that are in a crash loop. */
 export function workerProblems({ node, failingWorkers = 0 }: ClusterStatus): Problem[] {
   if (failingWorkers === 0) return [];
@@ -90,7 +106,7 @@ export function tombstoneGcNotes(
   const why =
     obstacles.length > 0
       ? `${obstacles.join("; ")}. It resumes automatically once that has ended`
-      : `it waits for a complete scrub on ${namesText(slowest)}. If this persists, check kv_quarantined_records for corrupt records, which block it. If there are none, raise --anti-entropy-keys-per-second`;
+      : `it waits for a complete scrub on ${namesText(slowest)}. If this persists, raise --anti-entropy-keys-per-second`;
   return [
     `tombstone garbage collection is ${durationText(oldest.watermarkAgeMs)} behind, so deleted and expired keys still take disk space: ${why}.`,
   ];
@@ -110,6 +126,10 @@ function gcObstacles(
     ...each(
       ({ resync }) => (resync ?? null) !== null,
       (node) => `${node} is resyncing`,
+    ),
+    ...each(
+      ({ quarantinedRecords = 0 }) => quarantinedRecords > 0,
+      (node) => `${node} has corrupt records`,
     ),
     ...each(isDiskFull, (node) => `the disk of ${node} is full`),
     ...each(

@@ -4,6 +4,7 @@ import { effectProblems } from "../effect-problems.ts";
 import { effectsOf, mayBeDown } from "../effects.ts";
 import { listed } from "../names.ts";
 import type { EndpointReport } from "../report.ts";
+import { changedSecret, restartObstacles } from "./credentials.ts";
 
 type NodeReport = Omit<EndpointReport, "endpoint"> & { readonly node: string };
 
@@ -21,9 +22,26 @@ export interface StopCheck {
   readonly effects: readonly string[];
   /** What is wrong with the nodes. */
   readonly causes: readonly string[];
+  /** Set if the nodes would not start or rejoin with their present files. */
+  readonly cannotRejoin?: true;
 }
 
 const NONE: ReadonlySet<string> = new Set();
+
+/** Adds to a check of the quorums whether the nodes could come back. */
+export function withRestartCheck(
+  check: StopCheck,
+  { nodes }: ClusterSnapshot,
+  ids: readonly string[],
+): StopCheck {
+  const statuses = nodes.flatMap(({ status }) => status ?? []);
+  const obstacles = restartObstacles(ids, statuses);
+  const warnings = statuses.filter(({ node }) => ids.includes(node)).flatMap(changedSecret);
+  const causes = [...check.causes, ...obstacles, ...warnings];
+  if (obstacles.length === 0) return { ...check, causes };
+  const verdict = check.verdict === "safe" ? "unsafe" : check.verdict;
+  return { ...check, verdict, causes, cannotRejoin: true };
+}
 
 /**
  * Whether every remaining node could still read and write every bucket at its R and W without these nodes. It ignores

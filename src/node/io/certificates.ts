@@ -6,7 +6,8 @@ import { checkServerIdentity, createSecureContext, TLSSocket } from "node:tls";
 import { fileText } from "../../core/encoding/file-text.ts";
 import { flagOf } from "../../core/config/config.ts";
 import { KvError } from "../../core/errors.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { CertificateStatus } from "../../core/access/credential-status.ts";
+import { chainOf, parseCertificates } from "./certificate-chain.ts";
 import { firstContent, WatchedFiles, type WatchedFilesModules } from "./files/watched-files.ts";
 import { assert } from "../../core/assert.ts";
 
@@ -30,20 +31,21 @@ interface CertifiedServerOptions extends ServerOptions {
   readonly allowPlaintext: boolean;
 }
 
-const CERTIFICATE = /^-----BEGIN (X509 |TRUSTED )?CERTIFICATE-----/;
 /** The name of these files in logs and metrics. */
 const WHAT = "certificates";
 
 /** A node's TLS certificates, reloaded when their files change. */
 export class Certificates {
-  readonly #telemetry: Telemetry;
+  readonly #modules: WatchedFilesModules;
   readonly #watched: WatchedFiles<Credentials>;
   readonly #servers: Server[] = [];
   #credentials: Credentials;
+  #chain: (wallMs: number) => CertificateStatus;
 
   private constructor(files: Files, credentials: Credentials, modules: WatchedFilesModules) {
     this.#credentials = credentials;
-    this.#telemetry = modules.telemetry;
+    this.#chain = chainOf(credentials);
+    this.#modules = modules;
     this.#noteExpiry();
     const source = {
       what: WHAT,
@@ -53,6 +55,7 @@ export class Certificates {
       // use.
       apply: (renewed: Credentials) => {
         check(renewed, files);
+        this.#chain = chainOf(renewed);
         for (const server of this.#servers) server.setSecureContext(renewed);
         this.#credentials = renewed;
         return { validTo: this.#noteExpiry() };
@@ -67,6 +70,10 @@ export class Certificates {
     const credentials = await firstContent(WHAT, () => readCredentials(files), modules);
     check(credentials, files);
     return new Certificates(files, credentials, modules);
+  }
+
+  get status(): CertificateStatus {
+    return this.#chain(this.#modules.clock.wallMs());
   }
 
   /** The credentials for new connections. */
@@ -101,12 +108,12 @@ export class Certificates {
 
   /**
    * Updates the expiry metric.
-   * @returns the expiry date of the node's certificate, as text
+   * @returns the expiry date of the node's own certificate, as text
    */
   #noteExpiry(): string {
-    const { validTo } = new X509Certificate(this.#credentials.cert);
-    this.#telemetry.metrics.certificateExpiry.with().set(Date.parse(validTo) / 1_000);
-    return validTo;
+    const expiresAtMs = Date.parse(this.status.expiresAt);
+    this.#modules.telemetry.metrics.certificateExpiry.with().set(expiresAtMs / 1_000);
+    return new X509Certificate(this.#credentials.cert).validTo;
   }
 }
 
@@ -172,9 +179,7 @@ function check({ cert, key, ca }: Credentials, files: Files): void {
 
 /** Parses every certificate. OpenSSL would stop at the first corrupt one and trust only those before it. */
 export function checkCaBundle(pem: string): void {
-  const certificates = pem.split(/(?=-----BEGIN )/).filter((part) => CERTIFICATE.test(part));
-  // The constructor throws for a corrupt certificate. Text without any is parsed whole, so that it throws too.
-  for (const one of certificates.length === 0 ? [pem] : certificates) new X509Certificate(one);
+  parseCertificates(pem);
 }
 
 function unusableFileError(

@@ -1,3 +1,4 @@
+import { shownState } from "../../core/mirror/shown-state.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { METRICS, type MetricName } from "../../ports/metrics.ts";
 import type { SystemTelemetry } from "./telemetry.ts";
@@ -18,6 +19,7 @@ const GAUGES: readonly (readonly [MetricName, (mirror: MirrorStatus) => number |
 
 export const MIRROR_METRIC_NAMES: readonly string[] = [
   METRICS.mirrorState.name,
+  METRICS.mirrorCondition.name,
   ...GAUGES.map(([gauge]) => METRICS[gauge].name),
 ];
 
@@ -29,6 +31,10 @@ export function showMirrorMetrics(
   telemetry.replaceSeries(
     "mirrorState",
     mirrors.map(({ bucket, role, state }) => ({ labels: [bucket, role, state], value: 1 })),
+  );
+  telemetry.replaceSeries(
+    "mirrorCondition",
+    mirrors.map((mirror) => ({ labels: [mirror.bucket, shownState(mirror)], value: 1 })),
   );
   for (const [gauge, valueOf] of GAUGES) {
     const series = mirrors.flatMap((mirror) => {

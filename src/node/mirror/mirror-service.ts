@@ -49,6 +49,8 @@ const CONFIG_WAIT_MS_MAX = 2_000;
  * source then enters the phase `demoting`, in which it is read-only, and the target drains it once more.
  */
 export class MirrorService implements Mirrors {
+  /** When this member saw each mirror enter its phase, or started. */
+  readonly phaseBegunAt = new Map<BucketName, number>();
   readonly #modules: MirrorModules;
   readonly #limit: ConcurrencyLimit;
 
@@ -62,7 +64,7 @@ export class MirrorService implements Mirrors {
 
   /** The status of each mirror from this member's memory. Unlike `list`, it queries no other member. */
   latest(): readonly MirrorStatus[] {
-    const { configLease, configManager, localSite } = this.#modules;
+    const { clock, configLease, configManager, localSite } = this.#modules;
     // No majority has confirmed this node's configuration since it started. It may be from before a promotion, so even
     // the role is unknown.
     if (!configLease.hasHeld) return [];
@@ -72,7 +74,9 @@ export class MirrorService implements Mirrors {
       const summary = localSite.cached(bucket, mirror);
       if (summary === undefined) return [];
       const status = statusOf(bucket, mirror, summary, this.#modules);
-      return { ...status, writable: status.writable && isConfirmed };
+      const phaseMs = clock.now() - (this.phaseBegunAt.get(bucket) ?? clock.now());
+      const waiting = mirror.phase === "waiting" && { waitingSeconds: Math.floor(phaseMs / 1_000) };
+      return { ...status, writable: status.writable && isConfirmed, ...waiting };
     });
   }
 

@@ -4,6 +4,7 @@ import { isWritable, type Mirror } from "../../core/mirror/mirror.ts";
 import { obstacleOf } from "../../core/mirror/obstacles.ts";
 import { propertyDifferences } from "../../core/mirror/properties.ts";
 import { needsOperator } from "../../core/mirror/restore.ts";
+import { shownState } from "../../core/mirror/shown-state.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { arePaired } from "../../core/mirror/transitions.ts";
 import type { MirrorModules } from "./modules.ts";
@@ -36,7 +37,7 @@ export function statusOf(
   const wasReplaced = role === "source" && phase === "diverged";
   const properties = clusterConfig().buckets.get(bucket);
   const peerProperties = report?.peerProperties;
-  return {
+  const status: MirrorStatus = {
     bucket,
     id: mirror.id,
     peerId: mirror.peerId ?? null,
@@ -62,6 +63,7 @@ export function statusOf(
     propertyDifferences:
       properties && peerProperties ? propertyDifferences(properties, peerProperties) : [],
   };
+  return { ...status, condition: shownState(status) };
 }
 
 /** The phase, unless a pause or a detachment at either site has stopped replication. */

@@ -71,7 +71,7 @@ describe("kv status", () => {
     };
     for (const id of ["n3", "n2"]) {
       await cluster.node(id).kill();
-      await waitForStatus([cluster.urls[0] ?? ""], new RegExp(`n1 cannot reach ${id} `));
+      await waitForStatus([cluster.urls[0] ?? ""], new RegExp(`n1.* cannot reach ${id} `));
       // A node that has lost the majority keeps serving until its configuration lease expires.
       await expect
         .poll(async () => ({ byStatus: await reported(), byClients: await observed() }), {

@@ -47,6 +47,7 @@ test("mirror metrics include only the known values of existing mirrors that the 
   ]);
   expect(await series("shop")).toEqual([
     'kv_mirror_state{bucket="shop",role="target",state="active"} 1',
+    'kv_mirror_condition{bucket="shop",condition="active"} 1',
     'kv_mirror_lag_seconds{bucket="shop"} 0.5',
     'kv_mirror_problem{bucket="shop"} 0',
     'kv_mirror_received_records{bucket="shop"} 7',
@@ -55,8 +56,8 @@ test("mirror metrics include only the known values of existing mirrors that the 
     'kv_mirror_clock_offset_seconds{bucket="shop"} -0.02',
   ]);
   expect((await series("new")).join()).not.toContain("lag");
-  // A user without a bucket restriction sees 7 series for "shop" and 6 for "new".
-  expect(await series()).toHaveLength(13);
+  // A user without a bucket restriction sees 8 series for "shop" and 7 for "new".
+  expect(await series()).toHaveLength(15);
   showMirrorMetrics(telemetry, []);
   expect(await series()).toEqual([]);
 });

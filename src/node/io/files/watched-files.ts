@@ -1,9 +1,16 @@
+import type { CredentialStatus } from "../../../core/access/credential-status.ts";
+import { messageOf } from "../../../core/errors.ts";
+import type { Instant } from "../../../ports/clock.ts";
 import type { BaseModules } from "../../../ports/base-modules.ts";
 import type { LogFields } from "../../../ports/telemetry.ts";
 import { Worker } from "../../background/worker.ts";
 
 /** The polling interval, and so how long a revoked token is still accepted. Certificates are renewed well ahead. */
 const POLL_MS = 5_000;
+/** A status request brings the next poll forward, to this long after the last one. */
+const POLL_MS_MIN = 500;
+
+type FileCheck = Pick<CredentialStatus, "checkedAgoMs" | "unusable">;
 
 interface Source<T> {
   /** What the files hold, as a plural noun for the log and the metric. */
@@ -25,6 +32,8 @@ interface Source<T> {
  */
 export class AppliedFiles {
   readonly contents: Map<string, unknown>;
+  /** One for each source that is being polled. */
+  readonly checks: (() => FileCheck)[] = [];
   readonly #listeners: ((what: string, content: unknown) => void)[] = [];
 
   constructor(contents: ReadonlyMap<string, unknown> = new Map()) {
@@ -64,6 +73,8 @@ export class WatchedFiles<T> extends Worker {
   #applied: T;
   /** Why the current content of the files is not used; logged once. */
   #rejection = "";
+  /** When the last completed poll began. */
+  #checkedAt: Instant = this.clock.now();
 
   constructor(source: Source<T>, applied: T, modules: WatchedFilesModules) {
     super(modules.clock, { run: () => this.#poll(), everyMs: POLL_MS });
@@ -77,6 +88,19 @@ export class WatchedFiles<T> extends Worker {
     modules.appliedFiles?.watch((what, content) => {
       if (what === source.what && content !== this.#applied) this.#apply(content as T);
     });
+  }
+
+  override start(): void {
+    super.start();
+    this.#modules.appliedFiles?.checks.push(() => this.#lastCheck());
+  }
+
+  /** Also polls soon, because `kv member ok-to-stop` often follows an edit at once, and waits for a newer check. */
+  #lastCheck(): FileCheck {
+    const checkedAgoMs = Math.ceil(this.clock.now() - this.#checkedAt);
+    const reason = this.#rejection;
+    this.wake(POLL_MS_MIN - (this.clock.now() - this.resumedAt));
+    return { checkedAgoMs, unusable: reason === "" ? [] : [{ files: this.#source.what, reason }] };
   }
 
   #apply(content: T): void {
@@ -99,10 +123,12 @@ export class WatchedFiles<T> extends Worker {
       this.#reportUnusable(0);
     } catch (error) {
       this.#reportUnusable(1);
-      const rejection = String(error);
+      const rejection = messageOf(error);
       if (rejection === this.#rejection) return;
       this.#rejection = rejection;
       log.error({ err: error }, `the new ${what} cannot be used; the old ones stay in use`);
+    } finally {
+      this.#checkedAt = this.resumedAt;
     }
   }
 

@@ -1,5 +1,6 @@
+import { shownState } from "../../../core/mirror/shown-state.ts";
 import type { MirrorStatus } from "../../../core/mirror/status.ts";
-import { lagText, mirrorFindings, shownState } from "../../../health/convergence/mirrors.ts";
+import { lagText, mirrorFindings } from "../../../health/convergence/mirrors.ts";
 import { Badge } from "../../parts/badge.tsx";
 import { Card } from "../../parts/card.tsx";
 import { linkTo } from "../navigation/place.ts";

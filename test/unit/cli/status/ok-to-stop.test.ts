@@ -10,7 +10,7 @@ import { LATE_PEER, SILENT_PEER } from "../../../../src/core/membership/failure-
 import { FakeNode, problem, type Behaviour } from "../../../support/fakes/fake-node.ts";
 import { mirrorStatusOf } from "../../../support/processes/cluster-status.ts";
 import { kv } from "../../../support/processes/shell.ts";
-import { bucket, clusterOf } from "./support.ts";
+import { bucket, clusterOf, credentials } from "./support.ts";
 
 type Fields = NonNullable<Parameters<typeof clusterOf>[1]>;
 
@@ -126,5 +126,35 @@ describe("kv member ok-to-stop", () => {
     ["n1 has left the cluster", "n3", 8, reports({}, { n1: { state: "left" } })],
   ])("fails with the error '%s' instead of a verdict", async (message, id, exitCode, response) => {
     expect(await check(id, response)).toEqual([exitCode, expect.stringContaining(message)]);
+  });
+});
+
+describe("kv member ok-to-stop checks that the node could rejoin", () => {
+  const unusable = credentials({ unusable: [{ files: "users", reason: "not JSON" }] });
+  const expired = credentials({ expiresInMs: -1 });
+
+  test.each([
+    ["n3 cannot load its users", { n3: unusable }],
+    ["chain of n3 expired", { n3: expired }],
+    ["chain of n1 expired", { n1: expired }],
+    ["n3 is not signed", { n3: credentials({ trusted: false }) }],
+  ])("it refuses with '%s', unless the files are ignored", async (text, each) => {
+    expect(await check("n3", reports({}, each))).toEqual([9, expect.stringContaining(text)]);
+    expect(await check("n3 --ignore-files", reports({}, each))).toEqual([0, "ok to stop n3\n"]);
+  });
+
+  test.each([
+    ["another node's file is unusable", reports({}, { n2: unusable })],
+    ["certificates expire soon", reports(credentials({ expiresInMs: 3_600_000 }))],
+    ["a rotation has replaced the secret", reports(credentials({ secretChanged: true }))],
+    ["it needs a salvage", reports({}, { n3: { quarantinedRecords: 1 } })],
+    ["it is down already", reports({ ...expired, down: ["n3"] })],
+  ])("it allows the restart if %s", async (_, response) => {
+    expect((await check("n3", response))[0]).toBe(0);
+  });
+
+  test("it does not trust a check from before the command", async () => {
+    const stale = reports(credentials({ checkedAgoMs: 60_000 }));
+    expect((await check("n3", stale, reports(unusable)))[0]).toBe(9);
   });
 });

@@ -118,6 +118,29 @@ test.for([
   },
 );
 
+test.for([
+  [[3], false],
+  [[2, 3], true],
+] as const)("with the nodes %j dead, a dry run warns of a refusal: %s", async ([dead, warns]) => {
+  await using served = await arrange({ name: "", advised: [], dead });
+  for (const command of ["plan make --add", "member add"]) {
+    const { exitCode, stderr } = await served.kv(`${command} n4=n4:1 --dry-run`);
+    expect([exitCode, stderr.includes("would be refused")]).toEqual([0, warns]);
+  }
+});
+
+test("a corrupt record without another replica fails kv status", async () => {
+  const prepare = async (cluster: VirtualCluster) => {
+    await cluster.run(cluster.node(1).put("k", "v"));
+    cluster.node(1).corruptRecord("k");
+    await cluster.errorOf(cluster.node(1).get("k"));
+  };
+  const options = { recordCacheBytes: 0 };
+  await using served = await arrange({ name: "", advised: [], nodes: 1, options, prepare });
+  const { exitCode, stdout } = await served.kv("status");
+  expect([exitCode, String(stdout)]).toEqual([9, expect.stringContaining("a corrupt record")]);
+});
+
 /** Puts a virtual cluster into the situation, with the real HTTP API in front of each running node. */
 async function arrange({ dead = [], prepare, ...options }: Situation) {
   const cluster = await VirtualCluster.open(options);

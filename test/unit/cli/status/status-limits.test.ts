@@ -50,7 +50,7 @@ describe("a quota", () => {
   test("is reported once it is reached, as an exception to the availability that does not fail the check", () => {
     expect(assessHealth(reports, [], usageOf(999))).toMatchObject({
       verdict: "healthy",
-      notes: [],
+      notes: [expect.stringContaining("over 90%")],
     });
     const { notes, restrictions, verdict } = assessHealth(reports, [], usageOf(1_000));
     expect(notes).toEqual([expect.stringContaining("bucket 'orders' is full")]);
@@ -157,16 +157,13 @@ describe("tombstone garbage collection", () => {
 
   test.each([
     [{ damaged: true }, "the database of n1 is corrupt"],
+    [{ quarantinedRecords: 2 }, "n1 has corrupt records"],
     [{ stuckIntents: 2 }, "a transaction is stuck on n1"],
   ])("is not blamed on the scrub's rate if a member reports %j", (fields, obstacle) => {
     const status = { ...clusterOf(3, { tombstoneGc: gcOf(80) }), ...fields };
     const notes = assessHealth([report(status)]).notes.join();
     expect(notes).toContain(obstacle);
     expect(notes).not.toContain("raise");
-  });
-
-  test("names corrupt records, which no status shows, before the scrub's rate", () => {
-    expect(notesOf({ tombstoneGc: gcOf(80) })).toMatch(/corrupt records.*raise/);
   });
 
   test("is reported after 3 days with the member whose scrub is slow", () => {

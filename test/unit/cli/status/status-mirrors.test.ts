@@ -4,13 +4,10 @@
 // A problem begins above 60 s of lag, 80% of those bytes, or 500 ms of clock offset in a two-way mirror.
 import { expect, onTestFinished, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
+import { shownState } from "../../../../src/core/mirror/shown-state.ts";
 import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";
 import { assessHealth } from "../../../../src/health/assess.ts";
-import {
-  mirrorFindings,
-  mirrorsOf,
-  shownState,
-} from "../../../../src/health/convergence/mirrors.ts";
+import { mirrorFindings, mirrorsOf } from "../../../../src/health/convergence/mirrors.ts";
 import { startStubNode } from "../../../support/fakes/stub-node.ts";
 import { mirrorStatusOf, statusOf } from "../../../support/processes/cluster-status.ts";
 import { kv } from "../../../support/processes/shell.ts";

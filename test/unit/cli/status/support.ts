@@ -1,4 +1,8 @@
 import type { ClusterStatus } from "../../../../src/client/client.ts";
+import type {
+  CertificateStatus,
+  CredentialStatus,
+} from "../../../../src/core/access/credential-status.ts";
 import { parseAddress } from "../../../../src/core/address.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
@@ -42,4 +46,16 @@ export function layoutOf(count: number): Layout {
   const address = parseAddress("127.0.0.1:1");
   const ids = Array.from({ length: count }, (_, at) => parseNodeId(`n${at + 1}`));
   return new Layout({ number: 1, members: ids.map((id) => ({ id, zone: undefined, address })) });
+}
+
+/** The part of a status that describes credential files, which are in order by default. */
+export function credentials({
+  expiresInMs = 1e10,
+  trusted = true,
+  ...fields
+}: Partial<CredentialStatus & CertificateStatus> = {}): Partial<ClusterStatus> {
+  const certificate = { subject: "CN=CA", expiresAt: "2030-01-01", expiresInMs, trusted };
+  return {
+    credentials: { checkedAgoMs: 0, unusable: [], secretChanged: false, certificate, ...fields },
+  };
 }

@@ -161,3 +161,16 @@ test.each(["request", "response"])(
     expect((await sites.apply("b", { action: "promote" })).state).toBe("promoting");
   },
 );
+
+test("a mirror shows as interrupted, and fails the health check after waiting for 5 minutes", async () => {
+  const { sites } = await open("lww", 0);
+  const latest = () => sites.b.node(1).mirrors.latest();
+  sites.a.node(1).kill();
+  await sites.time.advance(30_000);
+  expect(latest()).toMatchObject([{ state: "active", condition: "interrupted" }]);
+  await sites.apply("b", { action: "promote", force: true });
+  await sites.time.advance(280_000);
+  expect(mirrorFindings(latest()).problems).toEqual([]);
+  await sites.time.advance(30_000);
+  expect(mirrorFindings(latest()).problems[0]?.what).toContain("has been waiting");
+});

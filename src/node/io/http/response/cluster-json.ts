@@ -1,4 +1,5 @@
 import { addressText } from "../../../../core/address.ts";
+import type { CredentialStatus } from "../../../../core/access/credential-status.ts";
 import { mayUse, type User } from "../../../../core/access/users.ts";
 import type { BucketName } from "../../../../core/ids.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
@@ -18,6 +19,7 @@ import type { NodeView, SalvageLoss } from "../../../../ports/node-view.ts";
 export interface ClusterJson {
   readonly [field: string]: unknown;
   readonly salvageLoss?: SalvageLoss | undefined;
+  readonly credentials?: CredentialStatus | undefined;
   readonly mirrors?: readonly MirrorStatus[] | undefined;
 }
 
@@ -59,6 +61,9 @@ export function clusterJson(view: NodeView): ClusterJson {
     resync: view.resync ?? null,
     damaged: view.isDamaged,
     ...(failingWorkers > 0 && { failingWorkers }),
+    quarantinedRecords: view.quarantinedRecords || undefined,
+    credentials: view.credentials?.(),
+    options: view.options,
     ...(stuckIntents > 0 && { stuckIntents }),
     ...(view.salvageLoss && { salvageLoss: view.salvageLoss }),
     kept: Object.fromEntries(layout.kept),
@@ -96,7 +101,7 @@ function membersJson(view: NodeView): object[] {
   });
 }
 
-/** Removes what concerns buckets that the user may not access, and the field `mirrors` if none is left. */
+/** Removes what the user may not see, and the field `mirrors` if none is left. */
 export function statusVisibleTo(
   user: User,
   { mirrors = [], salvageLoss: loss, ...rest }: ClusterJson,
@@ -106,6 +111,10 @@ export function statusVisibleTo(
     refusedBuckets: loss.refusedBuckets.filter((name) => mayUse(user, name)),
     undefinedBuckets: loss.undefinedBuckets.filter(({ name }) => mayUse(user, name)),
   };
+  if (rest.credentials !== undefined && user.role !== "operator") {
+    const unusable = rest.credentials.unusable.map(({ files }) => ({ files }));
+    rest.credentials = { ...rest.credentials, unusable };
+  }
   const status = salvageLoss === undefined ? rest : { ...rest, salvageLoss };
   return visible.length === 0 ? status : { ...status, mirrors: visible };
 }

@@ -1,0 +1,23 @@
+import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
+import { namesText } from "../names.ts";
+
+/** Reports options to correct. They are notes, because scripts wait for a healthy verdict between restarts. */
+export function optionNotes(statuses: readonly ClusterStatus[]): readonly string[] {
+  const named = (holds: (options: ClusterStatus["options"]) => boolean): string =>
+    namesText(statuses.filter(({ options }) => holds(options)).map(({ node }) => node));
+  const notes: string[] = [];
+  const salvaging = named((options) => options?.salvage === true);
+  if (salvaging !== "")
+    notes.push(
+      `--salvage true is set on ${salvaging}: remove it, or every start salvages the database again.`,
+    );
+  const limits = new Set(statuses.flatMap(({ options }) => options?.requestTimeoutMaxMs ?? []));
+  const sides = [...limits].map(
+    (ms) => `${ms} on ${named((it) => it?.requestTimeoutMaxMs === ms)}`,
+  );
+  if (sides.length > 1)
+    notes.push(
+      `the nodes have different --request-timeout-max-ms: ${sides.join("; ")}. Restart them with one value: a repair or resync on a node with a lower one can miss a write that is still in flight.`,
+    );
+  return notes;
+}
