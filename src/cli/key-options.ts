@@ -41,7 +41,7 @@ export const CHANGE_MS_MAX = 20_000;
 export function addTimeout(command: KvCommand): KvCommand {
   return command.option(
     "--timeout <MS>",
-    "timeout of a request, usually including retries; most commands read KV_TIMEOUT",
+    "timeout of a request, usually including retries",
     wholeNumber,
   );
 }

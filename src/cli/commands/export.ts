@@ -10,7 +10,7 @@ import {
 import { errorLine, type Output } from "../output/output.ts";
 import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts";
 import type { KvCommand } from "../kv-command.ts";
-import { explicitTimeout, isBucketTyped } from "../settings/apply.ts";
+import { bulkTimeout, isBucketTyped } from "../settings/apply.ts";
 import { exportRows, type ExportTally } from "../rows/export-rows.ts";
 import { Progress } from "../rows/progress.ts";
 import { RowBuckets } from "../rows/row-buckets.ts";
@@ -92,7 +92,7 @@ async function exportTo(
     const tally = await exportRows(entries, client, {
       buckets,
       r,
-      timeoutMs: explicitTimeout(command) ?? ROW_TIMEOUT_MS,
+      timeoutMs: bulkTimeout(command, ROW_TIMEOUT_MS),
       concurrency,
       signal,
       onRow: (row) => sink.write(`${rowText(row)}\n`),

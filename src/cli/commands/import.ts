@@ -9,7 +9,7 @@ import {
 import { errorLine, type Output } from "../output/output.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts";
-import { explicitTimeout, isBucketTyped } from "../settings/apply.ts";
+import { bulkTimeout, isBucketTyped } from "../settings/apply.ts";
 import { exitCodeAfter, importRows, type ImportTally } from "../rows/import-rows.ts";
 import { LeadingSlashWarning } from "../rows/leading-slash-warning.ts";
 import { Progress } from "../rows/progress.ts";
@@ -109,7 +109,7 @@ async function importFrom(
   bar = progress;
   const errors = new RowErrors(output, progress);
   const { w, durability } = flags;
-  const timeoutMs = explicitTimeout(command) ?? ROW_TIMEOUT_MS;
+  const timeoutMs = bulkTimeout(command, ROW_TIMEOUT_MS);
   const writer =
     client === undefined
       ? new DryWriter(note)

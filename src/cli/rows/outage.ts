@@ -1,4 +1,5 @@
 import { hasCode } from "../../core/errors.ts";
+import { isTransient } from "../exit-code.ts";
 import { MixedBuckets } from "./row-buckets.ts";
 import type { Concurrency } from "./concurrency.ts";
 
@@ -29,8 +30,8 @@ export class Outage {
       error instanceof MixedBuckets
     )
       return true;
-    const isUnavailable = hasCode(error, "read-unavailable", "read-timeout", "write-unavailable");
-    this.#rows = isUnavailable ? this.#rows + 1 : 0;
+    // Any other failure, such as an invalid row, does not show that the nodes respond.
+    if (isTransient(error)) this.#rows += 1;
     return this.#rows >= this.#rowsMax;
   }
 }

@@ -55,6 +55,12 @@ export function explicitTimeout(command: Command): number | undefined {
   return typeof timeout === "number" ? timeout : undefined;
 }
 
+/** For each request of a bulk command: the variable or the profile may raise its default, but not lower it. */
+export function bulkTimeout(command: Command, defaultMs: number): number {
+  const { timeout = 0 } = command.optsWithGlobals<{ readonly timeout?: number }>();
+  return explicitTimeout(command) ?? Math.max(timeout, defaultMs);
+}
+
 /** Whether the bucket was given on the command line, where it overrides the buckets named in a file. */
 export function isBucketTyped(command: Command): boolean {
   return explicitFlags(command).has("bucket");

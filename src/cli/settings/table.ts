@@ -73,7 +73,7 @@ export const SETTINGS = {
     unset: "depends on the command",
     parse: wholeNumberOf,
     form: "a whole number of milliseconds from 1",
-    doc: "timeout of a request or a wait; some commands read only the flag",
+    doc: "timeout of a request or a wait; only the flag can shorten a long command",
   },
   output: {
     flag: "--output",

@@ -10,7 +10,7 @@ import { keyName } from "../../output/json-bytes.ts";
 import type { Output } from "../../output/output.ts";
 import { Progress } from "../../rows/progress.ts";
 import { RETRY_OPTIONS, ROW_TIMEOUT_MS } from "../../rows/row-client.ts";
-import { explicitTimeout } from "../../settings/apply.ts";
+import { bulkTimeout } from "../../settings/apply.ts";
 import type { Shell } from "../../shell.ts";
 
 export interface DelFlags extends WriteFlags {
@@ -48,7 +48,7 @@ export async function deleteMany(
     totals = latest;
   };
   const { prefix = "", start, end } = selection;
-  const limits = { timeoutMs: explicitTimeout(command) ?? ROW_TIMEOUT_MS, signal: shell.signal };
+  const limits = { timeoutMs: bulkTimeout(command, ROW_TIMEOUT_MS), signal: shell.signal };
   const range = { ...(start && { start }), ...(end && { end }) };
   const options = { bucket, ...range, all, dryRun, r, w, durability, onProgress, ...limits };
   const stopped = await client.deletePrefix(prefix, options).then(

@@ -12,6 +12,8 @@ import { FakeNode, WRITTEN, problem } from "../../../support/fakes/fake-node.ts"
 import { rows, importTarget, writes } from "../../../support/fakes/fake-rows.ts";
 import { rowsFolder } from "../../../support/rows-folder.ts";
 import { kv } from "../../../support/processes/shell.ts";
+import { Command } from "commander";
+import { bulkTimeout } from "../../../../src/cli/settings/apply.ts";
 
 const { folder, file } = rowsFolder();
 
@@ -244,6 +246,27 @@ describe("kv import", () => {
     await writeFile(file, rows(100));
     const env = { KV_ENDPOINTS: node.url, KV_TIMEOUT: "1" };
     expect((await kv(["import", file], { env })).exitCode).toBe(0);
+  });
+
+  test("takes a KV_TIMEOUT that is longer than its default", () => {
+    expect(bulkTimeout(new Command().setOptionValueWithSource("timeout", 90, "env"), 30)).toBe(90);
+  });
+
+  test("stops when the nodes hang, so that each write has an unknown outcome", async () => {
+    await using node = await FakeNode.open(importTarget(() => "hang"));
+    await writeFile(file, rows(100));
+    const result = await kv([
+      "import",
+      file,
+      "-e",
+      node.url,
+      "--timeout",
+      "300",
+      "--concurrency",
+      "8",
+    ]);
+    expect(result.stderr).toContain("stopped before the end");
+    expect(result.stdout.toString()).toMatch(/^imported 0, retried 0, refused \d\d?, /);
   });
 
   test("stops when writes repeatedly fail to reach a quorum", async () => {
