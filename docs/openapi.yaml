@@ -200,6 +200,7 @@ paths:
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/Durability"
+        - $ref: "#/components/parameters/RestoreStart"
         - $ref: "#/components/parameters/Ttl"
         - $ref: "#/components/parameters/WaitForTurn"
         - $ref: "#/components/parameters/Lease"
@@ -245,6 +246,7 @@ paths:
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/Durability"
+        - $ref: "#/components/parameters/RestoreStart"
         - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
@@ -417,6 +419,7 @@ paths:
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/Durability"
+        - $ref: "#/components/parameters/RestoreStart"
         - $ref: "#/components/parameters/Ttl"
         - $ref: "#/components/parameters/WaitForTurn"
         - $ref: "#/components/parameters/Lease"
@@ -462,6 +465,7 @@ paths:
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/Durability"
+        - $ref: "#/components/parameters/RestoreStart"
         - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
@@ -2008,6 +2012,11 @@ components:
         No wall clock ends it early, and it may start again if its replicas restart while it is held. `wait` implies it.
       schema: { enum: ["", "true", "false"] }
       example: ""
+    RestoreStart:
+      name: restoreStart
+      in: query
+      description: For `kv backup restore`, in mode `lww`. The write loses to those made since this HLC timestamp.
+      schema: { type: integer, format: int64 }
     Prefix:
       name: prefix
       in: query
@@ -3030,6 +3039,7 @@ components:
         ttl:
           description: For put and increment. Required for touch, where null removes the TTL.
           oneOf: [{ $ref: "#/components/schemas/Ttl" }, { type: "null" }]
+        restoreStart: { type: integer, format: int64 }
         lease: { type: boolean, description: For put. Nodes before 0.8.0 reject the operation. }
         by: { $ref: "#/components/schemas/Counter", description: For increment. Default 1. }
         min: { $ref: "#/components/schemas/Counter", description: For increment. }

@@ -35,6 +35,7 @@ import type { BeginIncrement } from "./calls/increment-history.ts";
 import { limitedOf } from "./calls/increment-call.ts";
 import {
   isRetryOf,
+  RESTORE_START,
   type IncrementOptions,
   type QuorumChoice,
   type RequestOptions,
@@ -53,6 +54,8 @@ interface Keyed {
 }
 
 interface Writing extends Keyed {
+  /** @internal */
+  readonly [RESTORE_START]?: number | undefined;
   readonly w?: QuorumChoice | undefined;
   readonly durability?: Durability | undefined;
   /** The idempotency key: writes with the same id and content count as one write. Generated if omitted. */
@@ -242,8 +245,9 @@ function itemOf(operation: Operation, { mintWriteId, beginIncrement }: BatchModu
     const [by, min, max] = [operation.by, operation.min, operation.max].map((n) => n?.toString());
     return { op, bucket, key, key64, writeId, ifMatch, by, min, max, ttl, after, attempt };
   }
-  const { w, durability, context } = operation;
-  if (op === "delete") return { op, bucket, key, key64, w, durability, writeId, context, ifMatch };
+  const { w, durability, context, [RESTORE_START]: restoreStart } = operation;
+  if (op === "delete")
+    return { op, bucket, key, key64, w, durability, writeId, context, ifMatch, restoreStart };
   const { body, contentType } = contentOf(operation.value, operation);
   return {
     op,
@@ -255,6 +259,7 @@ function itemOf(operation: Operation, { mintWriteId, beginIncrement }: BatchModu
     writeId,
     context,
     ifMatch,
+    restoreStart,
     ifNoneMatch: operation.ifAbsent === true ? "*" : undefined,
     value64: base64(typeof body === "string" ? textBytes(body) : body),
     contentType,

@@ -14,6 +14,7 @@ import type { ForwardResult } from "./rounds/forward.ts";
 import type { ForwardPlan } from "./rounds/forward-plan.ts";
 import type { WriteModules } from "./rounds/assign-timestamp.ts";
 import type { ReadModules } from "./rounds/quorum-read.ts";
+import type { RestoreModules } from "./rounds/restore-write.ts";
 import type { WritePlan } from "./rounds/replicate.ts";
 import type { WriteBackPlan } from "./rounds/write-back.ts";
 import type { Target } from "./target.ts";
@@ -97,7 +98,7 @@ export interface WriteOperation {
   readonly deadline: Deadline;
 }
 
-export interface ProtocolModules extends ReadModules, WriteModules, StepModules {
+export interface ProtocolModules extends ReadModules, WriteModules, StepModules, RestoreModules {
   readonly generateWriteId: () => WriteId;
   /** Recognises requests that may be meant for a removed bucket of the same name; see {@link checkNotDelayed}. */
   readonly reusedNames: Pick<ReusedNames, "isDelayed" | "awaitClientClose">;

@@ -29,14 +29,14 @@ export const KEY_OPERATIONS = {
   put: {
     method: "PUT",
     label: "write",
-    query: ["w", "timeout", "durability", "ttl", "wait", "lease"],
-    batchQuery: ["w", "durability", "ttl", "lease"],
+    query: ["w", "timeout", "durability", "ttl", "wait", "lease", "restoreStart"],
+    batchQuery: ["w", "durability", "ttl", "lease", "restoreStart"],
   },
   delete: {
     method: "DELETE",
     label: "delete",
-    query: ["w", "timeout", "durability"],
-    batchQuery: ["w", "durability"],
+    query: ["w", "timeout", "durability", "restoreStart"],
+    batchQuery: ["w", "durability", "restoreStart"],
   },
   touch: {
     method: "PATCH",

@@ -178,7 +178,7 @@ interface CoordinationRole extends Pick<
    */
   readonly tombstoneGc: Pick<
     TombstoneGc,
-    "highestWatermark" | "clusterWatermark" | "siblingsLimit"
+    "highestFence" | "highestWatermark" | "clusterWatermark" | "siblingsLimit"
   >;
   readonly hedging: Hedging;
   readonly quotaCounter: MeasureModules["quotaCounter"];

@@ -23,6 +23,7 @@ export interface CoordinationOptions extends CoordinatorOptions {
 interface CoordinationModules extends Omit<
   CoordinatorModules,
   | "cursors"
+  | "highestFence"
   | "highestWatermark"
   | "clusterWatermark"
   | "subscribers"
@@ -32,7 +33,7 @@ interface CoordinationModules extends Omit<
 > {
   readonly tombstoneGc: Pick<
     TombstoneGc,
-    "highestWatermark" | "clusterWatermark" | "siblingsLimit"
+    "highestFence" | "highestWatermark" | "clusterWatermark" | "siblingsLimit"
   >;
   /** Signs causal contexts and other tokens. Without a cluster secret, signatures detect mistakes but not forgery. */
   readonly secret: ClusterSecret;
@@ -62,6 +63,7 @@ export class Coordination {
         const watermark = mode === "siblings" ? siblingsLimit.applied(all) : all;
         return bucketWatermark(key && mirrorOfKey(clusterConfig(), key), watermark);
       },
+      highestFence: () => tombstoneGc.highestFence,
       highestWatermark: (key) => keyWatermark(clusterConfig(), key, tombstoneGc.highestWatermark),
       tokens: new ContextTokens(secrets, signer, identity),
       cursors: new CursorTokens(secrets, signer, identity),

@@ -65,6 +65,8 @@ export interface WriteRequest extends Traced {
   readonly writeId: WriteId | undefined;
   /** Siblings buckets only: the causal context token, which lists the versions that the client has read. */
   readonly context?: string | undefined;
+  /** `lww` buckets only: the write belongs to a restore that began at this HLC timestamp, and loses to later ones. */
+  readonly restoreStart?: number | undefined;
   /** Strong buckets only. */
   readonly condition?: Condition | undefined;
   /**

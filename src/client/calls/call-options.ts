@@ -9,6 +9,8 @@ export type QuorumChoice = number | "one" | "quorum" | "all";
 
 /** Internal option through which the reads and writes of one `update` share a deadline. */
 export const SHARED_START = Symbol("course");
+/** Internal option through which `kv backup restore` sends `restoreStart`. */
+export const RESTORE_START = Symbol("restore start");
 /** Internal method through which `kv` requests the debug routes, which are not part of the client's interface. */
 export const GET_ONCE = Symbol("get once");
 /** Internal method through which `kv` sends calls that have no public method. */
@@ -98,6 +100,8 @@ export interface ChangesPageOptions extends ChangesOptions {
 }
 
 export interface DeleteOptions extends CallOptions, InSession {
+  /** @internal */
+  readonly [RESTORE_START]?: number | undefined;
   readonly w?: QuorumChoice | undefined;
   readonly durability?: Durability | undefined;
   /** The idempotency key: calls with the same id and content count as one write. Generated if omitted. */

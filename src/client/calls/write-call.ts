@@ -1,6 +1,12 @@
 import type { WriteId } from "../../core/ids.ts";
 import type { Call } from "../sending/call.ts";
-import { isRetryOf, SHARED_START, type DeleteOptions, type PutOptions } from "./call-options.ts";
+import {
+  isRetryOf,
+  RESTORE_START,
+  SHARED_START,
+  type DeleteOptions,
+  type PutOptions,
+} from "./call-options.ts";
 import { contentOf } from "./content.ts";
 import { interpretWrite, type WriteResult } from "../responses/results.ts";
 import { targetOf } from "./target.ts";
@@ -49,12 +55,13 @@ export function writeCall(
   query: Readonly<Record<string, number | string | undefined>>,
 ): Draft {
   const { bucket, w, durability, context, ifMatch, signal, session } = options;
+  const restoreStart = options[RESTORE_START];
   const headers: Record<string, string> = {};
   if (context !== undefined) headers["kv-context"] = context;
   if (ifMatch !== undefined) headers["if-match"] = ifMatch;
   return {
     method: "DELETE",
-    target: targetOf(key, bucket, Object.assign({ w, durability }, query)),
+    target: targetOf(key, bucket, Object.assign({ w, durability, restoreStart }, query)),
     headers,
     body: undefined,
     writeId,

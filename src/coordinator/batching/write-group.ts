@@ -29,6 +29,7 @@ import type { GroupRun, Group, GroupedKey, WriteItem } from "./plan.ts";
 import { replicateGroup, SubgroupWrite, type PlannedRecord } from "./replicate-group.ts";
 import type { Dot } from "../../core/version/dot.ts";
 import { checkRetries, type StoredRetry } from "./fence-group.ts";
+import { restoreBase, restoredRecord } from "../rounds/restore-write.ts";
 
 interface KeyWrite extends TimestampQuery {
   /** The key's place in the batch, through which its result is reported. */
@@ -38,6 +39,8 @@ interface KeyWrite extends TimestampQuery {
   readonly assigned: AssignedTimestamp & Dot;
   /** The responses to this key's timestamp query. `SubgroupQuery` counts whole messages instead. */
   readonly query: QueryQuorum;
+  /** Set for the write of a restore: see `restoreBase`. */
+  readonly base: number | undefined;
 }
 
 type KeyRecord = PlannedRecord & Pick<KeyWrite, "attempt" | "grouped">;
@@ -87,12 +90,24 @@ export async function writeGroup(
         );
         const assigning = assignPromptly(plan, modules.timestamps);
         const assigned = assigning instanceof Promise ? await assigning : assigning;
+        const { restoreStart } = request;
+        const base = restoreStart === undefined ? undefined : restoreBase(restoreStart, modules);
         // This attempt's id (`tag`) and timestamp. Replicas note them, so that other attempts of the write
         // learn of this one. Undefined if retries have no guarantee, as with R + W ≤ N.
-        const attempt = announcedAttempt(plan, assigned.timestamp, modules);
+        const attempt =
+          base === undefined ? announcedAttempt(plan, assigned.timestamp, modules) : undefined;
         const { key, identity } = plan;
         const query = new QueryQuorum(size);
-        writes.push({ key, idHash: identity.idHash, attempt, grouped, plan, assigned, query });
+        writes.push({
+          key,
+          idHash: identity.idHash,
+          attempt,
+          grouped,
+          plan,
+          assigned,
+          query,
+          base,
+        });
       } catch (error) {
         if (!(error instanceof KvError)) throw error;
         run.settle(grouped, { kind: "failed", error });
@@ -128,12 +143,15 @@ async function runWritePhase(
   const quorums: SubgroupWrite<KeyRecord>[] = [];
   for (const each of ended) {
     const queried = failUnlessConnected(triageQueried(each, run), run, modules);
-    const writes = queried.map(({ assigned, attempt, grouped, key, plan, query }) => ({
+    const writes = queried.map(({ assigned, attempt, base, grouped, key, plan, query }) => ({
       attempt,
       grouped,
       plan,
       key,
-      record: recordAbove(plan, query, assigned),
+      record:
+        base === undefined
+          ? recordAbove(plan, query, assigned)
+          : restoredRecord(plan, base, assigned),
     }));
     if (writes.length > 0) quorums.push(new SubgroupWrite(writes, each.quorum.replicas));
   }
@@ -190,9 +208,10 @@ function asRetry(item: WriteItem): WriteItem {
   return { ...item, attempt: Math.max(2, item.attempt) };
 }
 
-function needsSingleWrite({ assigned, plan, query }: KeyWrite): boolean {
+function needsSingleWrite({ assigned, base, plan, query }: KeyWrite): boolean {
   // A replica has refused the key, so that the key's own quorum is not met.
   if (query.verdict() !== "met") return true;
+  if (base !== undefined) return query.newest > base;
   // A replica has seen the query of another attempt, although the client calls this one the first.
   if (query.hasRival && plan.isRetry !== true) return true;
   // The replicas disagree on a timestamp above the assigned one. A retry may have been acknowledged between their

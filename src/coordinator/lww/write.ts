@@ -16,6 +16,7 @@ import {
 import { checkConnected, replicate, type WritePlan, type Written } from "../rounds/replicate.ts";
 import { queryOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
+import { writeRestored } from "../rounds/restore-write.ts";
 
 /**
  * Coordinates a PUT or a DELETE in an `lww` bucket. {@link writeAbove} has the protocol.
@@ -29,9 +30,11 @@ export async function write(
   const { request, target, w } = operation;
   const session = KeySession.of(request, target, modules);
   const plan = writePlanOf(operation, modules);
-  const { version, acked } = await (session === undefined
-    ? writeAbove(NO_TIMESTAMP, plan, modules)
-    : writeInSession(session, plan, modules));
+  const { version, acked } = await (request.restoreStart !== undefined
+    ? writeRestored(request.restoreStart, plan, modules)
+    : session === undefined
+      ? writeAbove(NO_TIMESTAMP, plan, modules)
+      : writeInSession(session, plan, modules));
   return {
     version,
     context: undefined,

@@ -14,6 +14,7 @@ export interface ModeChoices {
   readonly condition?: Condition | undefined;
   readonly update?: Update | undefined;
   readonly wait?: unknown;
+  readonly restoreStart?: unknown;
 }
 
 /**
@@ -24,6 +25,10 @@ export interface ModeChoices {
 export function checkModeCompatibility(bucket: BucketName, mode: Mode, choices: ModeChoices): void {
   if (choices.context !== undefined && mode !== "siblings") {
     const detail = `bucket '${bucket}' keeps a single version of each key, so it takes no causal context`;
+    throw new KvError("bucket-mode-unfit", detail);
+  }
+  if (choices.restoreStart !== undefined && mode !== "lww") {
+    const detail = `bucket '${bucket}' has mode ${mode}, and only lww takes 'restoreStart'`;
     throw new KvError("bucket-mode-unfit", detail);
   }
   if (mode === "strong") rejectQuorumChoices(bucket, choices);

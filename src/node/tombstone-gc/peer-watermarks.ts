@@ -11,6 +11,8 @@ import { SiblingsLimit } from "./siblings-limit.ts";
 export class PeerWatermarks {
   /** The timestamp that a watermark must exceed before it applies to `siblings` records. */
   readonly siblingsLimit = new SiblingsLimit();
+  /** The highest write fence that any member has reported. */
+  highestFence = NO_TIMESTAMP;
   readonly #members: () => readonly NodeId[];
   readonly #watermarks = new Map<NodeId, HlcTimestamp>();
   #highest = NO_TIMESTAMP;
@@ -32,9 +34,10 @@ export class PeerWatermarks {
 
   onHeartbeatResponse(
     member: NodeId,
-    { watermark: { local, siblingsAbove } }: HeartbeatResponse,
+    { watermark: { highestFence, local, siblingsAbove } }: HeartbeatResponse,
   ): void {
     this.siblingsLimit.note(siblingsAbove);
+    if (highestFence > this.highestFence) this.highestFence = highestFence;
     this.#watermarks.set(member, local);
     this.#highest = Math.max(this.#highest, local) as HlcTimestamp;
     const all = this.#members().map((one) => this.#watermarks.get(one) ?? NO_TIMESTAMP);

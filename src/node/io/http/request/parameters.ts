@@ -26,6 +26,7 @@ export interface Parameters {
   readonly timeoutMs: number | undefined;
   readonly durability: Durability | undefined;
   readonly ttlSeconds: number | undefined;
+  readonly restoreStart?: number | undefined;
   /** For a touch, the write that changes only a value's TTL: `ttl=none`. */
   readonly removesTtl: boolean;
   /** For a counter: the number to add, and the bounds of the result. */
@@ -176,6 +177,7 @@ function parametersOf(query: string, kind: RequestKind): Parameters {
     durability: parseDurability(values.get("durability")),
     ttlSeconds: removesTtl ? undefined : parseTtl(values.get("ttl")),
     removesTtl,
+    restoreStart: parseInteger("restoreStart", values.get("restoreStart")),
     increment: parseInteger("increment", values.get("increment")),
     min: parseInteger("min", values.get("min")),
     max: parseInteger("max", values.get("max")),

@@ -329,7 +329,7 @@ function preventProxyRetry<T>({ attempt }: WriteRequest, writing: Promise<T>): P
 function writeRequestOf(
   exchange: Exchange,
   { bucket, key }: KeyTarget,
-  { w, timeoutMs, durability, ttlSeconds, wait, lease }: Parameters,
+  { w, timeoutMs, durability, restoreStart, ttlSeconds, wait, lease }: Parameters,
 ): ParsedWrite {
   const { request, requestId, traceparent, span, user } = exchange;
   checkKvHeaders(request);
@@ -344,6 +344,7 @@ function writeRequestOf(
     w,
     timeoutMs,
     durability,
+    restoreStart,
     ttlSeconds,
     writeId: writeIdOf(request),
     attempt: attemptOf(request),
