@@ -36,9 +36,9 @@ export class Chain implements AsyncDisposable {
     }
   }
 
-  /** Opens a backup argument: a file, a directory (its newest backup), a pipe, or `-` for stdin. */
-  static async named(path: string, shell: Shell): Promise<Chain> {
-    if (!(await isStream(path))) return Chain.open(await newestAt(path));
+  /** Opens a backup argument: a file, a directory (see `newestAt`), a pipe, or `-` for stdin. */
+  static async named(path: string, shell: Shell, bucket?: string): Promise<Chain> {
+    if (!(await isStream(path))) return Chain.open(await newestAt(path, bucket));
     const last = await BackupFile.from(path, await spool(path, shell));
     const needed = last.manifest.needs.map(({ file }) => `'${file}'`);
     if (needed.length === 0) return new Chain([], last);

@@ -29,6 +29,8 @@ interface Copies {
   readonly copies: readonly Pick<BucketCopy, "properties">[];
   /** By the names of the buckets that have a mirror. */
   readonly mirrors: ReadonlyMap<string, unknown>;
+  /** By the names of the buckets that a partial backup lacks. */
+  readonly omitted: ReadonlyMap<string, unknown>;
   /** Copies new buckets, and reads all change feeds to their end. */
   catchUp(): Promise<void>;
   copierOf(bucket: string): BucketCopier | undefined;
@@ -80,7 +82,8 @@ export async function copyConsistently(
 async function inPause(copies: Copies, modules: ConsistentModules): Promise<Consistency | string> {
   try {
     for (let rounds = 1; ; rounds++) {
-      const { at, buckets, clockErrorMs } = await modules.pause();
+      const { at, buckets: paused, clockErrorMs } = await modules.pause();
+      const buckets = paused.filter((bucket) => !copies.omitted.has(bucket));
       const copiers = buckets.flatMap((bucket) => copies.copierOf(bucket) ?? []);
       if (copiers.length < buckets.length) return "a strong bucket was created";
       // Its copy could lack a transaction that the other buckets have. The next catch-up leaves it out.

@@ -12,6 +12,7 @@ import type { NodeTime } from "./node-time.ts";
 
 /** How long to try to catch up with a change feed before giving up. */
 const CATCH_UP_MS_MAX = 15 * 60_000;
+const PROBE_MS = 1_000;
 
 export interface CopyModules {
   readonly client: Pick<KvClient, "list" | "changesPage">;
@@ -51,6 +52,18 @@ export class BucketCopier {
   async begin(since: string | undefined): Promise<void> {
     this.#cursor = since;
     if (since === undefined) await this.#list();
+  }
+
+  /** Fails quickly if too few replicas are up. A bucket that is merely slow passes. */
+  async probe(): Promise<void> {
+    const { client, signal } = this.#modules;
+    if (this.#isFullCopy && this.#cursor === undefined) return;
+    const options = { bucket: this.#bucket.name, r: completeReadQuorum(this.#bucket), signal };
+    try {
+      await client.list({ ...options, pageLimit: 1, timeoutMs: PROBE_MS }).next();
+    } catch (error) {
+      if (hasCode(error, "read-unavailable")) throw error;
+    }
   }
 
   get copied(): Copied {

@@ -4,7 +4,7 @@ import type { Bucket, KvClient } from "../../client/client.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { VERSION } from "../../core/releases/build.ts";
-import { CliError, EXIT } from "../exit-code.ts";
+import { CliError, EXIT, isTransient } from "../exit-code.ts";
 import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
 import type { Sink } from "../rows/sink.ts";
 import { BackupWriter } from "./backup-writer.ts";
@@ -12,6 +12,7 @@ import type { Chain } from "./chain.ts";
 import { checkBuckets, copyConsistently, type ConsistentModules } from "./consistent.ts";
 import { BucketCopier, type Copied } from "./copy-bucket.ts";
 import {
+  COMPLETE_FORMAT,
   FORMAT,
   type ClusterName,
   type Manifest,
@@ -45,7 +46,7 @@ interface Copy {
   readonly copied: Copied;
 }
 
-/** Writes a backup of all buckets, including those created while it runs. */
+/** Writes a backup of all buckets that can be read, including those created while it runs. */
 export async function createBackup(
   { clusterId, identity, earlier }: CreateOptions,
   modules: CreateModules,
@@ -73,8 +74,12 @@ export async function createBackup(
     }),
   );
   const hasTokens = copies.some(({ properties }) => properties.mode === "strong");
+  const omitted = [...copying.omitted].map(([bucket, { message }]) => ({
+    bucket,
+    reason: message,
+  }));
   const about = {
-    format: FORMAT,
+    format: omitted.length > 0 ? FORMAT : COMPLETE_FORMAT,
     id: randomUUID(),
     clusterId,
     identity,
@@ -83,6 +88,7 @@ export async function createBackup(
     to: new Date(await time.after()).toISOString(),
     tokens: hasTokens ? await modules.tokenFloor() : undefined,
     consistent,
+    omitted: omitted.length > 0 ? omitted : undefined,
     needs: neededBy(copies, earlier),
     buckets: copies.map(({ properties, copied: { isWhole, cursor, rows } }) => ({
       properties,
@@ -102,6 +108,8 @@ class Copying {
   /** Every bucket created before this time is copied. */
   listedMs = 0;
   mirrors: ReadonlyMap<string, MirrorPoint | undefined> = new Map();
+  /** The buckets that could not be read. The backup has none of their rows. */
+  readonly omitted = new Map<string, Error>();
   readonly #earlier: Chain | undefined;
   readonly #modules: CopyingModules;
   readonly #copiers = new Map<string, BucketCopier>();
@@ -131,8 +139,9 @@ class Copying {
     // A mirrored bucket has a change feed, which is read after this and so has everything that the mirror had stored.
     const mirrors = await this.#modules.mirrors();
     this.mirrors = new Map(mirrors.map((each) => [each.bucket, mirrorPointOf(each)]));
-    for (const bucket of this.#buckets)
-      await this.#unlessRemoved(bucket, async () => this.#copiers.get(bucket.name)?.finish());
+    for (const bucket of this.#buckets) await this.#attempt(bucket, (copier) => copier.finish());
+    const [failure] = this.omitted.values();
+    if (failure !== undefined && this.copies.length === 0) throw failure;
   }
 
   async #copyNewBuckets(): Promise<void> {
@@ -142,28 +151,41 @@ class Copying {
       const { buckets } = await client.admin.buckets({ timeoutMs: ROW_TIMEOUT_MS, signal });
       if (consistent !== undefined) checkBuckets(buckets, await mirrors());
       this.#buckets = buckets;
-      const added = buckets.filter(({ name }) => !this.#copiers.has(name));
+      const added = buckets.filter(
+        ({ name }) => !this.#copiers.has(name) && !this.omitted.has(name),
+      );
       if (added.length === 0) return;
       for (const bucket of added) {
-        const copier = new BucketCopier(bucket, this.#modules);
-        this.#copiers.set(bucket.name, copier);
+        this.#copiers.set(bucket.name, new BucketCopier(bucket, this.#modules));
         const since = this.#earlier && cursorIn(this.#earlier, bucket.name);
-        await this.#unlessRemoved(bucket, () => copier.begin(since));
+        await this.#attempt(bucket, (copier) => copier.begin(since));
       }
     }
   }
 
-  async #unlessRemoved({ name }: Bucket, work: () => Promise<void>): Promise<void> {
+  /** Leaves the bucket out if it was removed or is unavailable. */
+  async #attempt({ name }: Bucket, work: (copier: BucketCopier) => Promise<void>): Promise<void> {
     const { onNote, writer } = this.#modules;
+    const copier = this.#copiers.get(name);
+    if (copier === undefined) return;
     try {
-      await work();
+      // The first failure has waited for a restart to end. Further buckets need not each wait as long.
+      if ([...this.omitted.values()].some(isTransient)) await copier.probe();
+      await work(copier);
     } catch (error) {
-      if (!hasCode(error, "bucket-not-found")) throw error;
+      if (isBucketUnavailable(error)) this.omitted.set(name, error);
+      else if (hasCode(error, "bucket-not-found"))
+        await onNote(`bucket '${name}' was removed during the backup, and is left out`);
+      else throw error;
       this.#copiers.delete(name);
       await writer.forget(name);
-      await onNote(`bucket '${name}' was removed during the backup, and is left out`);
     }
   }
+}
+
+function isBucketUnavailable(error: unknown): error is Error {
+  if (hasCode(error, "unreachable", "certificate-untrusted")) return false;
+  return isTransient(error) || hasCode(error, "bucket-not-ready");
 }
 
 function cursorIn({ last }: Chain, bucket: string): string | undefined {

@@ -8,6 +8,8 @@ import { compareCluster, identityOf, type ClusterName, type Manifest } from "./m
 import { isFolder } from "../../node/io/files/folders.ts";
 
 const SUFFIX = ".backup.gz";
+/** Scripts that keep the newest few `*.backup.gz` must not count a partial backup. */
+const PARTIAL_SUFFIX = ".partial.gz";
 
 export interface Listed {
   readonly path: string;
@@ -66,7 +68,10 @@ function timeOf({ manifest }: Listed): string {
 export async function newestOf(cluster: ClusterName, path: string): Promise<string> {
   const { clusterId } = cluster;
   if (!(await isFolder(path))) return path;
-  const backups = await backupsWithId(clusterId, path);
+  const all = await backupsWithId(clusterId, path);
+  // A partial base has no cursors for the buckets that it lacks, and could not be removed while it is needed.
+  const complete = all.filter(({ manifest }) => manifest.omitted === undefined);
+  const backups = complete.length > 0 ? complete : all.slice(0, 1);
   const newest =
     backups.findLast(({ manifest }) => compareCluster(manifest, cluster) !== "other") ??
     backups.at(-1);
@@ -74,8 +79,12 @@ export async function newestOf(cluster: ClusterName, path: string): Promise<stri
   throw new CliError(EXIT.usage, `there is no backup of cluster '${clusterId}' in '${path}'`);
 }
 
-/** The newest backup of a directory, or the file itself. @throws CliError when it is not clear which is the newest */
-export async function newestAt(path: string): Promise<string> {
+/**
+ * The newest backup of a directory, or the file itself.
+ * @param bucket skips the partial backups that lack it
+ * @throws CliError when it is not clear which is the newest
+ */
+export async function newestAt(path: string, bucket?: string): Promise<string> {
   if (!(await isFolder(path))) return path;
   const backups = await backupsIn(path);
   const advice = "Name a backup file instead of the directory.";
@@ -85,7 +94,9 @@ export async function newestAt(path: string): Promise<string> {
     }
   }
   const usable = usableIn(backups);
-  const newest = usable.at(-1);
+  const newest =
+    usable.findLast(({ manifest }) => !manifest.omitted?.some((one) => one.bucket === bucket)) ??
+    usable.at(-1);
   if (newest === undefined) throw new CliError(EXIT.usage, `there is no backup in '${path}'`);
   const clusters = new Set(usable.map(({ manifest }) => manifest.clusterId));
   if (clusters.size === 1) return newest.path;
@@ -99,7 +110,29 @@ export async function rowsBefore(clusterId: string, file: string): Promise<numbe
     ({ manifest }) =>
       manifest.clusterId === clusterId && manifest.buckets.every(({ isWhole }) => isWhole),
   );
-  return before?.manifest.buckets.reduce((sum, { rows }) => sum + rows, 0);
+  return before && rowsIn(before);
+}
+
+function rowsIn({ manifest }: Usable): number {
+  return manifest.buckets.reduce((sum, { rows }) => sum + rows, 0);
+}
+
+/**
+ * After a total loss, a schedule also backs up the new cluster, which is empty or has a few new keys.
+ * @returns the previous cluster's last backup, unless the cluster of `newest` has ever had half as many rows
+ */
+export async function lostClusterBackup(
+  newest: Manifest,
+  folder: string,
+): Promise<string | undefined> {
+  const backups = await backupsWithId(newest.clusterId, folder);
+  const isOwn = ({ manifest }: Usable): boolean => identityOf(manifest) === identityOf(newest);
+  const previous = backups.findLast((one) => !isOwn(one) && rowsIn(one) > 0);
+  if (previous === undefined) return undefined;
+  const base = backups.find(({ manifest }) => manifest.id === previous.manifest.needs[0]?.id);
+  // Without an identity it may be the same cluster before an upgrade, so only an empty backup is suspect.
+  const rowsMin = identityOf(previous.manifest) === undefined ? 1 : rowsIn(base ?? previous) / 2;
+  return backups.some((one) => isOwn(one) && rowsIn(one) >= rowsMin) ? undefined : previous.path;
 }
 
 /** The usable backups of all clusters with this id in a directory, oldest first. */
@@ -138,6 +171,21 @@ export async function newPath(path: string, clusterId: string, nowMs: number): P
     .replace(/\.\d+Z$/, "Z")
     .replaceAll(":", "-");
   return join(path, `${clusterId}-${time}${SUFFIX}`);
+}
+
+/** @param path from {@link newPath}, for a directory */
+export function partialPath(path: string): string {
+  return `${path.slice(0, -SUFFIX.length)}${PARTIAL_SUFFIX}`;
+}
+
+/** Whether `kv` chose this name, for a partial backup of the cluster or for an unfinished file. */
+export function isNamedAs(
+  kind: "partial" | "unfinished",
+  clusterId: string,
+  path: string,
+): boolean {
+  const suffix = kind === "partial" ? PARTIAL_SUFFIX : `${SUFFIX}${PART_SUFFIX}`;
+  return basename(path).replace(/-\d{4}-\d\d-\d\dT[\d-]{8}Z/, "/") === `${clusterId}/${suffix}`;
 }
 
 /** @throws CliError unless both files are in the same directory: a manifest refers to earlier backups by file name only */

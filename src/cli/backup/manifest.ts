@@ -4,7 +4,9 @@ import { fieldsOf, textIn } from "../../core/encoding/json-fields.ts";
 import type { Place } from "./frame.ts";
 
 /** Incremented when an older kv could not restore what a newer one writes. */
-export const FORMAT = 1;
+export const FORMAT = 2;
+/** Only a partial backup needs format 2: releases up to 0.8.0 would take it for a complete one. */
+export const COMPLETE_FORMAT = 1;
 
 /** The metadata of a backup, stored at its end. */
 export interface Manifest {
@@ -21,6 +23,8 @@ export interface Manifest {
   /** The earlier backups that this one depends on, oldest first. They are in the same directory. */
   readonly needs: readonly Needed[];
   readonly buckets: readonly BucketCopy[];
+  /** Set in a partial backup: the buckets that could not be read. */
+  readonly omitted?: readonly { readonly bucket: string; readonly reason: string }[] | undefined;
   /** Absent if no bucket is strong, or if a release before 0.6.0 wrote the backup. */
   readonly tokens?: TokenFloor | undefined;
   /** Set by `--consistent`. Earlier releases ignore it. */
@@ -76,6 +80,10 @@ export interface Block extends Place {
   readonly rows: number;
   /** False: a listing, which has each key once. True: later rows of a key replace earlier ones. */
   readonly isNews: boolean;
+}
+
+export function hasBucket({ buckets }: Pick<Manifest, "buckets">, name: string): boolean {
+  return buckets.some(({ properties }) => properties.name === name);
 }
 
 /** Names a cluster. Many clusters have the same id, the default one; only the random identity tells them apart. */

@@ -70,6 +70,14 @@ export async function awaitTokenFloor(
   );
 }
 
+/** The HLC timestamp that the fastest member had at `instant`, a past reading of `performance.now()`. */
+export async function timestampAt(instant: number, access: ClusterAccess): Promise<number> {
+  // Rounded down, so that the result is above every write from before that instant.
+  const agoMs = Math.floor(performance.now() - instant) - 1;
+  const { timestamps } = await clocksOf(access, "after");
+  return Math.max(...timestamps) - timestampOfMs(agoMs);
+}
+
 /** Each responding member's next timestamp is at least the one returned for it. */
 async function clocksOf(
   { client, endpoints, signal }: ClusterAccess,

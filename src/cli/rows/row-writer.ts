@@ -1,4 +1,4 @@
-import type { PutOptions } from "../../client/calls/call-options.ts";
+import type { PutOptions, RESTORE_START } from "../../client/calls/call-options.ts";
 import type { WriteResult } from "../../client/responses/results.ts";
 import { KvError } from "../../core/errors.ts";
 import type { RowClient, RowPutOptions } from "./row-client.ts";
@@ -12,7 +12,7 @@ export interface RowWriteOptions extends Pick<PutOptions, "w" | "durability"> {
 }
 
 /** Limits what the writes of a row may replace. */
-type Guard = Pick<RowPutOptions, "context" | "ifAbsent">;
+export type Guard = Pick<RowPutOptions, "context" | "ifAbsent" | typeof RESTORE_START>;
 
 export type BucketRow = Row & { readonly bucket: string };
 

@@ -13,8 +13,8 @@ export interface Sink {
   write(text: string): Promise<void>;
   /** Writes bytes without buffering. */
   append(bytes: Uint8Array): Promise<void>;
-  /** Renames the file to its final name, so that a reader never finds a partial file there. */
-  commit(): Promise<void>;
+  /** Renames the file to its final name, or to `renamed`, so that a reader never finds an unfinished file there. */
+  commit(renamed?: string): Promise<void>;
   /** The file that holds the rows until they are committed; undefined: they are written straight to their target. */
   readonly part: string | undefined;
   /** Closes the part and leaves it there, beside the older file that keeps the name. */
@@ -73,10 +73,12 @@ export async function openSink(
     return {
       write: rows.add,
       append,
-      async commit() {
+      async commit(renamed = target) {
         await rows.flush();
         if (direct) return handle.close();
-        await publish(handle, { part: path, target }).catch((error: unknown) => {
+        if (renamed !== target && (await stat(renamed).catch(() => false)))
+          throw takenError(renamed);
+        await publish(handle, { part: path, target: renamed }).catch((error: unknown) => {
           throw fileError("write", file, error);
         });
       },

@@ -10,6 +10,7 @@ import { Subprocess } from "../../support/processes/real-kv.ts";
 import { PROJECT } from "../../support/project.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { untilFinalised } from "./until-final.ts";
+import { backUpTo } from "../../unit/cli/backup/back-up.ts";
 
 /** The script as the chart renders it for the cluster id `test` and `backup.keep: 1`. */
 async function scriptFor(folder: string): Promise<string> {
@@ -41,9 +42,11 @@ test("a cluster that replaces a lost one deletes its own old backups, but not th
   const folder = temporaryFolder();
   await using lost = await startCluster({ nodes: 1 });
   await using replacement = await startCluster({ nodes: 1 });
+  // Earlier releases recorded no identity.
+  await backUpTo(join(folder, "test-2020-01-01T00-00-00Z.backup.gz"), [], { clusterId: "test" });
   const ofLost = await runJob(lost, folder);
-  expect(ofLost).toHaveLength(1);
-  const [, first] = await runJob(replacement, folder);
+  expect(ofLost).toHaveLength(2);
+  const [, , first] = await runJob(replacement, folder);
   const files = await runJob(replacement, folder);
   expect(files).toEqual([...ofLost, expect.any(String)]);
   expect(files).not.toContain(first);

@@ -25,10 +25,11 @@ test.each<[string, readonly NodeJS.Signals[]]>([
     const backups = join(cwd, "backups");
     symlinkSync(KV_PATH, join(cwd, "kv"));
     mkdirSync(backups);
-    for (const name of ["killed", "running"])
+    const killed = "test-2020-01-01T00-00-00Z";
+    for (const name of [killed, "running"])
       writeFileSync(join(backups, `${name}.backup.gz.part`), "");
     // Dated 1970, so that it counts as abandoned.
-    utimesSync(join(backups, "killed.backup.gz.part"), 0, 0);
+    utimesSync(join(backups, `${killed}.backup.gz.part`), 0, 0);
     await using cluster = await startCluster({ nodes: 1 });
     const { node, halted } = await hangingProxy(
       cluster.node("n1").url,

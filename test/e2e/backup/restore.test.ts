@@ -117,6 +117,7 @@ class BucketPair {
 describe("a client write that races with the restore of the same key", () => {
   test.for([
     { mode: "strong", flags: ["--existing", "keep"], expected: ["new"] },
+    { mode: "lww", flags: ["--existing", "keep"], expected: ["new"] },
     { mode: "strong", flags: [], expected: ["new"] },
     { mode: "siblings", flags: ["--existing", "keep"], expected: ["new", "old"] },
   ] as const)(
@@ -131,21 +132,27 @@ describe("a client write that races with the restore of the same key", () => {
     },
   );
 
-  test.for(["strong", "siblings"] as const)(
-    "is not deleted by --apply-deletes in a %s bucket",
-    async (mode) => {
-      const pair = await BucketPair.of({ mode, changes: "on" }, ["k"]);
-      await pair.backUp();
-      await pair.restore();
-      await client.delete("k", { bucket: pair.source });
-      await pair.backUp();
-      const write = () => client.put("k", "new", { bucket: pair.target });
-      expect(await pair.restoreWithHook(write, ...REPLACE_AND_DELETE)).toMatchObject({
-        exitCode: 0,
-      });
-      expect(await pair.values("k")).toEqual(["new"]);
-    },
-  );
+  test("stays deleted in an lww bucket, but an earlier delete is undone", async () => {
+    const pair = await BucketPair.of({}, ["before", "during"]);
+    await pair.backUp();
+    await client.admin.putBucket(pair.target, {});
+    await client.delete("before", { bucket: pair.target });
+    await pair.restoreWithHook(() => client.delete("during", { bucket: pair.target }));
+    expect([await pair.values("before"), await pair.values("during")]).toEqual([["old"], []]);
+  });
+
+  test.for(MODES)("is not deleted by --apply-deletes in a %s bucket", async (mode) => {
+    const pair = await BucketPair.of({ mode, changes: "on" }, ["k"]);
+    await pair.backUp();
+    await pair.restore();
+    await client.delete("k", { bucket: pair.source });
+    await pair.backUp();
+    const write = () => client.put("k", "new", { bucket: pair.target });
+    expect(await pair.restoreWithHook(write, ...REPLACE_AND_DELETE)).toMatchObject({
+      exitCode: 0,
+    });
+    expect(await pair.values("k")).toEqual(["new"]);
+  });
 });
 
 test.for(MODES)(

@@ -1,18 +1,19 @@
 {{- define "quorate.backupScript" -}}
 {{- $files := print "/backups/" (include "quorate.name" .) "-[0-9][0-9][0-9][0-9]-*Z.backup.gz" -}}
-# A killed job leaves its partial file. No job that is still running can have one this old.
+# A killed job leaves its unfinished file. No job that is still running can have one this old.
 for part in {{ $files }}.part; do
   [ ! -e "$part" ] || find "$part" -mmin +{{ div .Values.backup.timeoutSeconds 60 | add1 }} -exec rm -fv {} +
 done
+# A partial backup exits with 9, which ends the job before it deletes anything.
 kv backup create /backups
 # The names contain the time. Old backups are deleted only after the new one has been verified.
 newest=$(ls -r {{ $files }} | head -n 1)
-kv backup verify "$newest"
+kv backup verify "$newest" || exit 1
 # After all volumes were lost, the new, empty cluster has another identity. It must not delete the old cluster's backups.
 listing=$(kv backup ls /backups --no-verify -o jsonl)
 own=$(echo "$listing" | grep -F "\"file\":\"${newest##*/}\"" | sed -n 's/.*\("identity":"[0-9a-f]*"\).*/\1/p')
-others=$(echo "$listing" | sed "/${own:-^$}/d" | sed -n 's/.*"file":"\([^"]*\)".*"identity":".*/\1/p')
-ls -r {{ $files }} | grep -vF "${others:-no other cluster}" | tail -n +{{ add1 .Values.backup.keep }} | xargs -r rm -v
+files=$(echo "$listing" | grep -F "${own:-no identity}" | sed -n 's/^{"file":"\([^"]*\)".*/\1/p')
+ls -r {{ $files }} | grep -F "${files:-no file}" | tail -n +{{ add1 .Values.backup.keep }} | xargs -r rm -v
 {{- end }}
 
 {{- if .Values.backup.enabled }}
@@ -29,6 +30,11 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
+      # A retry would only write the same partial backup again.
+      podFailurePolicy:
+        rules:
+          - action: FailJob
+            onExitCodes: { containerName: kv, operator: In, values: [9] }
       activeDeadlineSeconds: {{ int .Values.backup.timeoutSeconds }}
       template:
         metadata:

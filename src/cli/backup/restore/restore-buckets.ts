@@ -35,7 +35,7 @@ export interface BucketPlan {
   readonly expires: boolean;
   /** With this R a read sees every acknowledged write. undefined: the bucket's own R. */
   readonly readQuorum: number | undefined;
-  /** Lists the properties that differ from the backup's and are left unchanged. */
+  /** Names properties that the operator may want to change afterwards. */
   readonly warning?: string | undefined;
   /** Set if the bucket exists with other partition keys than in the backup. */
   readonly placementWarning?: string | undefined;
@@ -103,7 +103,10 @@ export async function planBuckets(
     };
     const quotaBytes = properties.quotaBytes ?? undefined;
     if (present === undefined || (await isEmpty(client, name, options))) {
-      const change = changeOfEmpty(properties, { present, members, deferredTtlSeconds });
+      const change = changeOfEmpty(
+        { ...properties, name },
+        { present, members, deferredTtlSeconds },
+      );
       plans.push({ ...about, state: present ? "empty" : "new", ...change });
       continue;
     }
@@ -162,16 +165,8 @@ interface Found {
 
 /** A new or empty bucket gets the backup's properties before its first key, so that no interruption can lose them. */
 function changeOfEmpty(backedUp: Bucket, { present, members, deferredTtlSeconds }: Found): Change {
-  const {
-    name: _name,
-    r,
-    w,
-    changes,
-    deletesKeptSeconds,
-    partitionSegments,
-    quotaBytes,
-    ...properties
-  } = backedUp;
+  const { name, r, w, changes, deletesKeptSeconds, partitionSegments, quotaBytes, ...properties } =
+    backedUp;
   const deferredQuotaBytes = quotaBytes ?? undefined;
   const n = present?.n ?? Math.min(properties.n, members);
   const before = {
@@ -190,6 +185,10 @@ function changeOfEmpty(backedUp: Bucket, { present, members, deferredTtlSeconds 
     deferredQuotaBytes,
     deferredTtlSeconds,
     hasFewerCopies: n < properties.n,
+    warning:
+      present === undefined && n === 1 && members > 1
+        ? `bucket '${name}' gets N=1 from the backup, so one lost disk loses keys; after the restore, run: kv bucket set ${name} --n ${Math.min(members, 3)}`
+        : undefined,
     expires: false,
     // A larger R would stop a restore into a new cluster while one member is down.
     readQuorum: undefined,

@@ -7,11 +7,12 @@ import { keyName } from "../../output/json-bytes.ts";
 import { importRows, type ImportTally } from "../../rows/import-rows.ts";
 import type { Entry } from "../../rows/reading/entry.ts";
 import { RowBuckets } from "../../rows/row-buckets.ts";
-import { ROW_TIMEOUT_MS, type RowClient } from "../../rows/row-client.ts";
+import { ROW_TIMEOUT_MS, type RowClient, type RowPutOptions } from "../../rows/row-client.ts";
 import { unexpiredOf, type BucketRow, type RowResult } from "../../rows/row-writer.ts";
 import { parseRow } from "../../rows/row.ts";
 import type { LatestRows } from "../latest-rows.ts";
 import type { SourceHistory } from "./source-history.ts";
+import type { LwwGuard } from "./lww-guard.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
 import { RowNumbers } from "../row-numbers.ts";
 import type { Concurrency } from "../../rows/concurrency.ts";
@@ -29,6 +30,7 @@ interface DeleteModules {
   readonly rows: LatestRows;
   readonly lister: Pick<KvClient, "list">;
   readonly client: RowClient;
+  readonly lww: LwwGuard;
   readonly signal: AbortSignal;
   readonly onRefused: (entry: Entry, error: unknown) => Promise<void>;
 }
@@ -55,7 +57,7 @@ export async function applyDeletes(
   { concurrency, dryRun, ignoreIdentity }: DeleteOptions,
   modules: DeleteModules,
 ): Promise<DeleteCounts & { readonly tally: ImportTally }> {
-  const { client, history, signal, onRefused } = modules;
+  const { history, signal, onRefused } = modules;
   const counts: DeleteCounts = { deleted: 0, notDeleted: 0, ofOtherCluster: 0 };
   const live = await liveKeys(plan, modules);
   // Read only if a key needs it.
@@ -65,7 +67,7 @@ export async function applyDeletes(
     return (await earlier).get(base64url(key)) !== undefined;
   };
   const write = async (row: BucketRow): Promise<RowResult> => {
-    const outcome = await deleteIfRestored(row, { plan, dryRun, ignoreIdentity, hadKey }, client);
+    const outcome = await deleteIfRestored(row, { plan, dryRun, ignoreIdentity, hadKey }, modules);
     if (outcome !== "absent") counts[outcome] += 1;
     if (outcome === "ofOtherCluster") counts.notDeleted += 1;
     return { retried: false, expired: false };
@@ -116,7 +118,7 @@ interface KeyDeletion extends Omit<DeleteOptions, "concurrency"> {
 async function deleteIfRestored(
   { key, bucket }: BucketRow,
   { plan, dryRun, ignoreIdentity, hadKey }: KeyDeletion,
-  client: RowClient,
+  { client, lww }: DeleteModules,
 ): Promise<keyof DeleteCounts | "absent"> {
   const timeoutMs = ROW_TIMEOUT_MS;
   const read = () => client.get(key, { bucket, r: plan.readQuorum, timeoutMs });
@@ -133,14 +135,16 @@ async function deleteIfRestored(
   const isOwn = origin === "own" || (origin === "unidentified" && isInHistory);
   if (!isOwn && !ignoreIdentity) return "ofOtherCluster";
   if (dryRun) return "deleted";
-  // Both guards protect a value that a client writes after the read. An lww bucket has neither.
-  const isStrong = plan.copy.properties.mode === "strong";
-  const guard = isStrong ? { ifMatch: etagOf(found) } : { context: found.context };
+  // Each guard protects a value that a client writes after the read.
+  const { mode } = plan.copy.properties;
+  const remove = (guard: Partial<RowPutOptions>) =>
+    client.put(key, null, { bucket, timeoutMs, ...guard });
   try {
-    await client.put(key, null, { bucket, timeoutMs, ...guard });
+    if (mode === "lww") await lww.run(remove);
+    else await remove(mode === "strong" ? { ifMatch: etagOf(found) } : { context: found.context });
     return "deleted";
   } catch (error) {
     if (!hasCode(error, "condition-unmet")) throw error;
-    return error.data.etag === undefined ? "absent" : "notDeleted";
+    return mode === "strong" && error.data.etag === undefined ? "absent" : "notDeleted";
   }
 }

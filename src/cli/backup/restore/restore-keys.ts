@@ -8,6 +8,8 @@ import { RowErrors } from "../../rows/row-errors.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
 import type { LatestRows } from "../latest-rows.ts";
+import type { Manifest } from "../manifest.ts";
+import type { LwwGuard } from "./lww-guard.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
 import { applyDeletes, type DeleteCounts } from "./restore-deletes.ts";
 import { restoreRows } from "./restore-rows.ts";
@@ -29,29 +31,30 @@ interface Job {
   readonly history: SourceHistory;
   readonly plans: readonly BucketPlan[];
   readonly flags: KeysFlags;
+  readonly omitted: Manifest["omitted"];
   /** The backup that was chosen from a directory; undefined: the user named the file. */
   readonly file: string | undefined;
 }
 
 interface Modules {
   readonly lister: Pick<KvClient, "list">;
+  readonly lww: LwwGuard;
   readonly output: Output;
   readonly shell: Shell;
 }
 
 /** Writes the backup's keys, applies its deletes if asked to, and reports the result. @returns the exit code */
 export async function restoreKeys(job: Job, modules: Modules): Promise<number> {
-  const { rows, plans, flags } = job;
-  const { output, shell } = modules;
+  const { rows, plans, flags, omitted } = job;
+  const { lww, output, shell } = modules;
   const { signal } = shell;
   // Defaults to keep: a bucket that was just empty may have writers too, and the user did not ask to overwrite them.
   const { existing = "keep", concurrency, from, as } = flags;
-  await announceLwwLimit(job, output);
   await using client = await RowClient.open(flags, { concurrency, signal });
   const quiet = flags.quiet === true;
   const progress = await Progress.open({ bytes: rows.bytes, verb: "restore", quiet }, shell);
   const options = { existing, concurrency, from, as, plans };
-  const written = await restoreRows(rows, options, { client, output, progress, signal });
+  const written = await restoreRows(rows, options, { client, lww, output, progress, signal });
   const { tally, kept, next } = written;
   const rowsPerSecond = progress.rowsPerSecond();
   const deletes =
@@ -72,7 +75,7 @@ export async function restoreKeys(job: Job, modules: Modules): Promise<number> {
   };
   if (output.forPrograms) {
     const end = { complete: failed === undefined, from: failed === undefined ? null : next };
-    await output.json({ ...counts, notDeleted: deletes?.notDeleted, ...end });
+    await output.json({ ...counts, notDeleted: deletes?.notDeleted, ...end, omitted });
   } else {
     const parts = Object.entries(counts).map(([name, count]) => `${name} ${count}`);
     await output.data(`${parts.join(", ")}, ${rowsPerSecond} rows/s\n`);
@@ -83,7 +86,7 @@ export async function restoreKeys(job: Job, modules: Modules): Promise<number> {
 /** How many keys `--apply-deletes` would delete, by bucket. It changes nothing. */
 export async function previewDeletes(
   { rows, history, plans, flags }: Job,
-  { lister, output, shell: { signal } }: Modules,
+  { lister, lww, output, shell: { signal } }: Modules,
 ): Promise<ReadonlyMap<string, number>> {
   const { concurrency, ignoreIdentity = false } = flags;
   await using client = await RowClient.open(flags, { concurrency, signal });
@@ -92,7 +95,7 @@ export async function previewDeletes(
     const errors: unknown[] = [];
     const onRefused = async (_entry: unknown, error: unknown): Promise<void> =>
       void (errors[0] ??= error);
-    const modules = { rows, history, lister, client, signal, onRefused };
+    const modules = { rows, history, lister, lww, client, signal, onRefused };
     const { deleted, ofOtherCluster, tally } = await applyDeletes(
       plan,
       { concurrency, ignoreIdentity, dryRun: true },
@@ -109,14 +112,14 @@ export async function previewDeletes(
 async function deleteInAll(
   { rows, history, plans, flags: { concurrency, ignoreIdentity = false } }: Job,
   client: RowClient,
-  { lister, output, shell }: Modules,
+  { lister, lww, output, shell }: Modules,
 ): Promise<Omit<DeleteCounts, "ofOtherCluster"> & { readonly failed?: ImportTally }> {
   const progress = await Progress.open({ bytes: undefined, verb: "delete", quiet: true }, shell);
   const sum = { deleted: 0, notDeleted: 0 };
   for (const plan of plans.filter(hasKeys)) {
     const errors = new RowErrors(output, progress);
     const onRefused = errors.report.bind(errors);
-    const modules = { rows, history, lister, client, signal: shell.signal, onRefused };
+    const modules = { rows, history, lister, lww, client, signal: shell.signal, onRefused };
     const { deleted, notDeleted, ofOtherCluster, tally } = await applyDeletes(
       plan,
       { concurrency, ignoreIdentity, dryRun: false },
@@ -138,16 +141,6 @@ async function deleteInAll(
 
 function otherClusterWarning({ name }: BucketPlan, count: number): string {
   return `bucket '${name}': keys that are not in the backup but stay, because they may have been restored from another cluster with the same id: ${count}; if this bucket should have only the keys of this backup's cluster, because there is no other or it replaced the other, restore again with --ignore-identity`;
-}
-
-async function announceLwwLimit({ plans, flags }: Job, output: Output): Promise<void> {
-  if (flags.existing !== "keep" && flags.applyDeletes !== true) return;
-  const lww = plans.filter((plan) => hasKeys(plan) && plan.copy.properties.mode === "lww");
-  if (lww.length === 0) return;
-  const names = lww.map(({ name }) => `'${name}'`).join(", ");
-  await output.note(
-    `lww buckets have no conditional writes, so a client write at the moment its key is restored or deleted can be lost: ${names}`,
-  );
 }
 
 async function warnOfSkippedDeletes(

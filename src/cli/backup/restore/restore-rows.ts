@@ -7,6 +7,7 @@ import type { RowClient } from "../../rows/row-client.ts";
 import { RowErrors } from "../../rows/row-errors.ts";
 import type { BucketRow, RowResult } from "../../rows/row-writer.ts";
 import type { BackupEntry, LatestRows } from "../latest-rows.ts";
+import type { LwwGuard } from "./lww-guard.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
 import { RestoreWriter, type Existing } from "./restore-writer.ts";
 import type { Concurrency } from "../../rows/concurrency.ts";
@@ -33,6 +34,7 @@ interface Restored {
 
 interface RestoreModules {
   readonly client: RowClient;
+  readonly lww: LwwGuard;
   readonly output: Output;
   readonly progress: Progress;
   readonly signal: AbortSignal;
@@ -42,10 +44,10 @@ interface RestoreModules {
 export async function restoreRows(
   rows: LatestRows,
   { existing, concurrency, from, as, plans }: RestoreOptions,
-  { client, output, progress, signal }: RestoreModules,
+  { client, lww, output, progress, signal }: RestoreModules,
 ): Promise<Restored> {
   const writers = new Map(
-    plans.map((plan) => [plan.name, new RestoreWriter(client, plan, existing)]),
+    plans.map((plan) => [plan.name, new RestoreWriter(client, plan, existing, lww)]),
   );
   const write = (row: BucketRow): Promise<RowResult> => {
     const writer = writers.get(row.bucket);

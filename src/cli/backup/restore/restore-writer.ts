@@ -4,6 +4,7 @@ import { hasCode } from "../../../core/errors.ts";
 import { TTL_SECONDS_MAX } from "../../../core/version/version.ts";
 import { ROW_TIMEOUT_MS, type RowClient } from "../../rows/row-client.ts";
 import { unexpiredOf, RowWriter, type BucketRow, type RowResult } from "../../rows/row-writer.ts";
+import type { LwwGuard } from "./lww-guard.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
 
 /** What to do with a key that already has a value. */
@@ -16,40 +17,39 @@ export class RestoreWriter {
   readonly #writer: RowWriter;
   readonly #plan: BucketPlan;
   readonly #existing: Existing;
+  readonly #lww: LwwGuard;
 
-  constructor(client: RowClient, plan: BucketPlan, existing: Existing) {
+  constructor(client: RowClient, plan: BucketPlan, existing: Existing, lww: LwwGuard) {
     const newWriteId = (): string => plan.provenance.newWriteId();
     this.#client = client;
     this.#writer = new RowWriter(client, { timeoutMs: ROW_TIMEOUT_MS, newWriteId });
     this.#plan = plan;
     this.#existing = existing;
+    this.#lww = lww;
   }
 
-  write(stored: BucketRow): Promise<RowResult> {
+  async write(stored: BucketRow): Promise<RowResult> {
     const row = this.#plan.expires ? withMaxTtl(stored) : stored;
     if (this.#existing === "replace") return this.#writer.write(row);
     const isStrong = this.#plan.copy.properties.mode === "strong";
-    return isStrong ? this.#createAtomically(row) : this.#createAfterRead(row);
-  }
-
-  async #createAtomically(row: BucketRow): Promise<RowResult> {
     try {
-      return await this.#writer.writeGuarded(row, { ifAbsent: true });
+      return await (isStrong
+        ? this.#writer.writeGuarded(row, { ifAbsent: true })
+        : this.#createAfterRead(row));
     } catch (error) {
       if (!hasCode(error, "condition-unmet")) throw error;
       return this.#keep();
     }
   }
 
-  /**
-   * With the causal context of this very read, a value that a client writes in between survives as a sibling. An lww
-   * bucket has no such guard, which the help states.
-   */
+  /** With the causal context of this very read, a value that a client writes in between survives as a sibling. */
   async #createAfterRead(row: BucketRow): Promise<RowResult> {
     const { key, bucket } = row;
     const options = { bucket, r: this.#plan.readQuorum, timeoutMs: ROW_TIMEOUT_MS };
     const found = await this.#client.get(key, options);
     if (found.kind !== "absent" && !this.#isPartlyRestored(found, row)) return this.#keep();
+    if (this.#plan.copy.properties.mode === "lww")
+      return this.#lww.run((guard) => this.#writer.writeGuarded(row, guard));
     return this.#writer.writeGuarded(row, { context: found.context });
   }
 

@@ -5,7 +5,13 @@ import { Damaged } from "../../backup/backup-file.ts";
 import { Chain } from "../../backup/chain.ts";
 import { consistencyText, type ConsistentModules } from "../../backup/consistent.ts";
 import { createBackup } from "../../backup/create.ts";
-import { checkNeighbours, newestOf, newPath, rowsBefore } from "../../backup/folder.ts";
+import {
+  checkNeighbours,
+  newestOf,
+  newPath,
+  partialPath,
+  rowsBefore,
+} from "../../backup/folder.ts";
 import type { ClusterName } from "../../backup/manifest.ts";
 import { fromText, mirrorWarning } from "../../backup/mirror-points.ts";
 import { NodeTime } from "../../backup/node-time.ts";
@@ -26,6 +32,8 @@ import { RETRY_OPTIONS } from "../../rows/row-client.ts";
 import { openSink } from "../../rows/sink.ts";
 import { endpointsOf, type GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
+import { reportOmitted } from "../../backup/partial.ts";
+import { prunePartial, pruneUnfinished } from "../../backup/prune.ts";
 
 /** From this chain length on, kv recommends a full backup. */
 const LONG_CHAIN = 30;
@@ -68,7 +76,8 @@ export function addBackupCreate(group: KvCommand, shell: Shell): void {
 
 const DESCRIPTION = `Writes the buckets that you may read, with their properties and keys, to one
 compressed file, and prints its name. The file appears under that name only when
-complete. An existing file is never replaced.
+finished. An existing file is never replaced. Unavailable buckets are left out:
+the backup is then partial, and the exit code is 9.
 
 A backup reports two times. It contains every write acknowledged before the
 first, and no write begun after the second. In a full backup with changes=on in
@@ -114,6 +123,10 @@ async function create(
   await using earlier = await earlierOf(flags.since, { cluster, file });
   if (earlier !== undefined) await verifyParents(earlier, { quiet: flags.quiet === true, shell });
   const before = earlier === undefined ? await rowsBefore(clusterId, file) : undefined;
+  const isInFolder = file !== path;
+  const warnOfPruning = (error: unknown) =>
+    output.warn(`old files in '${path}' were not removed: ${String(error)}`);
+  if (isInFolder) await pruneUnfinished(clusterId, path).catch(warnOfPruning);
   const sink = await openSink(file, shell, { isNew: true });
   using _ = sink.part === undefined ? undefined : removeOnExit(sink.part);
   const bar = {
@@ -133,10 +146,13 @@ async function create(
     const consistent = flags.consistent === true ? pauseOf(client, signal) : undefined;
     const made = await createBackup({ ...cluster, earlier }, { ...modules, consistent });
     signal.throwIfAborted();
-    await sink.commit();
+    const written = isInFolder && made.omitted ? partialPath(file) : file;
+    await sink.commit(written);
     progress.close();
-    await report(made, { file, rowsPerSecond: progress.rowsPerSecond(), output });
-    return EXIT.ok;
+    await report(made, { file: written, rowsPerSecond: progress.rowsPerSecond(), output });
+    const seesAll = bucketsShown !== "own";
+    if (isInFolder) await prunePartial(made, { folder: path, seesAll }).catch(warnOfPruning);
+    return await reportOmitted({ path: written, manifest: made }, output);
   } catch (error) {
     await sink.discard();
     if (signal.aborted) throw signal.reason;
@@ -161,17 +177,17 @@ async function report(
   made: Awaited<ReturnType<typeof createBackup>>,
   { file, rowsPerSecond, output }: { file: string; rowsPerSecond: number; output: Output },
 ): Promise<void> {
-  const { bytes, consistent, from, to } = made;
+  const { bytes, consistent, from, to, omitted } = made;
   const rows = made.buckets.reduce((sum, bucket) => sum + bucket.rows, 0);
   const files = made.needs.length + 1;
   const toStdout = file === "-";
   const warning = mirrorWarning(made.buckets);
   if (warning !== undefined) await output.warn(warning);
   if (output.forPrograms && !toStdout)
-    return output.json({ file, bytes, rows, from, to, files, consistent });
+    return output.json({ file, bytes, rows, from, to, files, consistent, omitted });
   if (!toStdout) await output.data(`${file}\n`);
   await output.note(
-    `rows ${rows}, ${sizeText(bytes, "decimal")}, ${rowsPerSecond} rows/s; contains every write acknowledged before ${fromText(from)}, and ` +
+    `rows ${rows}, ${sizeText(bytes, "decimal")}, ${rowsPerSecond} rows/s; contains every write ${omitted ? "to its buckets " : ""}acknowledged before ${fromText(from)}, and ` +
       `nothing begun after ${to}`,
   );
   if (consistent !== undefined) await output.note(consistencyText(consistent, made.buckets));

@@ -67,6 +67,7 @@ function itemOf({ path, bytes, manifest }: Listed, ids: ReadonlyMap<string, stri
   const mirrors = manifest.buckets.flatMap(({ properties, mirror }) =>
     mirror === undefined ? [] : [{ bucket: properties.name, ...mirror }],
   );
+  const omitted = manifest.omitted?.map(({ bucket }) => `'${bucket}'`).join(", ");
   return {
     file,
     bytes,
@@ -78,7 +79,9 @@ function itemOf({ path, bytes, manifest }: Listed, ids: ReadonlyMap<string, stri
     files: manifest.needs.length + 1,
     needs: manifest.needs.map((needed) => needed.file),
     mirrors: mirrors.length > 0 ? mirrors : undefined,
-    problem:
-      missing && `it needs '${missing.file}', which is missing, damaged or a different backup`,
+    omitted: manifest.omitted,
+    problem: missing
+      ? `it needs '${missing.file}', which is missing, damaged or a different backup`
+      : omitted && `partial: it lacks ${omitted}`,
   };
 }

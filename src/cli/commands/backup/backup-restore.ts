@@ -10,10 +10,10 @@ import {
 } from "../../backup/restore/restore-buckets.ts";
 import { previewDeletes, restoreKeys, type KeysFlags } from "../../backup/restore/restore-keys.ts";
 import { SourceHistory } from "../../backup/restore/source-history.ts";
-import { useOf } from "../../backup/folder.ts";
+import { lostClusterBackup, useOf } from "../../backup/folder.ts";
 import { clusterOf, type BucketCopy, type Manifest } from "../../backup/manifest.ts";
 import { mirrorWarning } from "../../backup/mirror-points.ts";
-import { awaitTokenFloor } from "../../backup/token-floor.ts";
+import { awaitTokenFloor, timestampAt } from "../../backup/token-floor.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { concurrencyOption, wholeNumber } from "../../key-options.ts";
@@ -23,6 +23,8 @@ import type { Output } from "../../output/output.ts";
 import { endpointsOf } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
 import { BULK_OPTIONS } from "../../rows/row-client.ts";
+import { LwwGuard } from "../../backup/restore/lww-guard.ts";
+import { reportOmitted } from "../../backup/partial.ts";
 
 interface RestoreFlags extends KeysFlags {
   readonly only?: string;
@@ -91,10 +93,8 @@ before 0.8.0 must also be in a recent backup in the same directory. Other keys
 stay, and are counted. A cluster rebuilt from a backup has a new identity, and
 counts as another one.
 
-keep and --apply-deletes check a key and then write it. In a strong bucket the
-two are one atomic step. In a siblings bucket a concurrent client write survives
-as a sibling. An lww bucket has no conditional writes: a client write between
-the check and the write is lost, so stop its writers first.
+With keep and --apply-deletes, a value that a client writes meanwhile survives.
+A partial backup is restored, but the exit code is 9 unless you give --only.
 
 Fencing tokens follow the clock. Strong buckets are restored into another
 cluster only once its clocks are past the backup's last timestamp, or past
@@ -119,13 +119,14 @@ async function restore(
 ): Promise<number> {
   const { output, shell } = context;
   const { signal } = shell;
+  const startedAt = performance.now();
   if (flags.as !== undefined && flags.only === undefined) {
     throw new CliError(EXIT.usage, "--as requires --only: it renames a single bucket");
   }
   if (flags.ignoreIdentity === true && flags.applyDeletes !== true) {
     throw new CliError(EXIT.usage, "--ignore-identity requires --apply-deletes");
   }
-  await using chain = await Chain.named(path, shell);
+  await using chain = await Chain.named(path, shell, flags.only);
   const file = chain.last.path === path ? undefined : chain.last.path;
   if (file !== undefined) await checkFolder({ path, chain, flags }, output);
   const copies = wantedOf(chain, flags.only);
@@ -140,21 +141,26 @@ async function restore(
   const cluster = clusterOf(chain.last.manifest);
   const plans = await planBuckets(client, copies, { nameOf, cluster, rows, signal });
   checkFrom(plans, rows, flags);
+  const omitted = flags.only === undefined ? chain.last.manifest.omitted : undefined;
   const history = new SourceHistory(chain);
-  const job = { rows, history, plans, flags, file };
-  const modules = { lister: client, output, shell };
+  const job = { rows, history, plans, flags, file, omitted };
+  const access = { client, endpoints: endpointsOf(flags), signal };
+  const lww = new LwwGuard(await timestampAt(startedAt, access), output);
+  const modules = { lister: client, lww, output, shell };
   if (copies.some(({ properties }) => properties.mode === "strong")) {
     const floors = { recorded: chain.last.manifest.tokens, override: flags.tokenFloor };
-    await awaitTokenFloor(floors, { client, endpoints: endpointsOf(flags), signal }, output);
+    await awaitTokenFloor(floors, access, output);
   } else if (flags.tokenFloor !== undefined) {
     throw new CliError(
       EXIT.usage,
       "--token-floor applies to strong buckets, and this restore has none",
     );
   }
+  const end = async (): Promise<number> => (omitted ? reportOmitted(chain.last, output) : EXIT.ok);
   if (flags.dryRun === true) {
     const deletes = flags.applyDeletes === true ? await previewDeletes(job, modules) : undefined;
-    return await reportPlans({ plans, rows, deletes }, output);
+    await reportPlans({ plans, rows, deletes }, output);
+    return await end();
   }
   checkExisting(plans, flags);
   await output.note(`restoring '${chain.last.path}'`);
@@ -168,8 +174,9 @@ async function restore(
     await output.note(`keys have fewer copies here than in the backup: ${fewer.join(", ")}`);
   }
   const exitCode = await restoreKeys(job, modules);
-  if (exitCode === EXIT.ok) await finishBuckets(plans, client, { signal, onWarning });
-  return exitCode;
+  if (exitCode !== EXIT.ok) return exitCode;
+  await finishBuckets(plans, client, { signal, onWarning });
+  return await end();
 }
 
 /** @throws CliError if the restore would overwrite or delete keys with whichever of two clusters was backed up last */
@@ -182,6 +189,14 @@ async function checkFolder(
   output: Output,
 ): Promise<void> {
   const { clusterId } = chain.last.manifest;
+  const lost = await lostClusterBackup(chain.last.manifest, path);
+  if (lost !== undefined && flags.ignoreIdentity !== true) {
+    throw new CliError(
+      EXIT.usage,
+      `the newest backup, '${chain.last.path}', is of a new cluster that lacks most of the previous one's keys; nothing was restored`,
+      `Name a backup file instead of the directory. The previous cluster's last one is '${lost}'.`,
+    );
+  }
   const use = await useOf(clusterId, path);
   if (use === "single") return;
   const problem = `'${path}' has backups of several clusters with the id '${clusterId}'`;
@@ -254,7 +269,7 @@ interface Preview {
   readonly deletes: ReadonlyMap<string, number> | undefined;
 }
 
-async function reportPlans({ plans, rows, deletes }: Preview, output: Output): Promise<number> {
+async function reportPlans({ plans, rows, deletes }: Preview, output: Output): Promise<void> {
   const keys = new Map<unknown, number>();
   for await (const entry of rows.entries()) {
     const bucket = entry.fields().get("bucket");
@@ -280,7 +295,6 @@ async function reportPlans({ plans, rows, deletes }: Preview, output: Output): P
       ]),
     ),
   );
-  return EXIT.ok;
 }
 
 const STATES = {

@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import { verifyShown } from "../../backup/verify.ts";
 import { Chain } from "../../backup/chain.ts";
 import { consistencyText } from "../../backup/consistent.ts";
-import { EXIT } from "../../exit-code.ts";
+import { reportOmitted } from "../../backup/partial.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
@@ -15,7 +15,7 @@ export function addBackupVerify(group: KvCommand, shell: Shell): void {
     .description(
       "Reads a backup and the earlier ones that it depends on, and verifies the checksum of each part. It contacts no node. " +
         "A backup from a pipe must be a full one, and is buffered in TMPDIR. " +
-        "Exit code 9: something is missing or damaged, and a restore of FILE would fail.",
+        "Exit code 9: the backup is partial, or a file is missing or damaged.",
     )
     .examples("kv backup verify /backups", "ssh vault cat monday.backup.gz | kv backup verify -");
   command.run(async (output, path: string, _flags: unknown, self: Command) => {
@@ -25,20 +25,23 @@ export function addBackupVerify(group: KvCommand, shell: Shell): void {
       quiet: self.optsWithGlobals<GlobalFlags>().quiet === true,
       shell,
     });
-    const { buckets, consistent, from, to } = last.manifest;
+    const { buckets, consistent, from, to, omitted } = last.manifest;
     if (output.forPrograms) {
       await output.json({
         file: last.path,
         from,
         to,
         consistent,
+        omitted,
         files: files.map((file) => file.path),
       });
     } else {
       const read = files.length === 1 ? "" : `, with the ${files.length - 1} that it needs`;
-      await output.data(`${path === "-" ? "stdin" : last.path} is intact${read}\n`);
+      await output.data(
+        `${path === "-" ? "stdin" : last.path} is intact${omitted ? " but partial" : ""}${read}\n`,
+      );
       if (consistent !== undefined) await output.note(consistencyText(consistent, buckets));
     }
-    return EXIT.ok;
+    return await reportOmitted(last, output);
   });
 }

@@ -7,6 +7,7 @@ import { clientOf, type FakeBucket } from "./fake-bucket.ts";
 
 interface Options {
   readonly clusterId?: string;
+  readonly identity?: string;
   /** The parent backup, which makes this one incremental. */
   readonly since?: string | undefined;
   /** When it was taken, in milliseconds since 1970. */
@@ -18,7 +19,7 @@ interface Options {
 export async function backUpTo(
   path: string,
   buckets: readonly FakeBucket[],
-  { clusterId = "c", since, atMs = 0, mirrors = [] }: Options = {},
+  { clusterId = "c", identity, since, atMs = 0, mirrors = [] }: Options = {},
 ): Promise<string> {
   await rm(path, { force: true });
   const sink = await openSink(path, process, { isNew: true });
@@ -33,7 +34,7 @@ export async function backUpTo(
     onRow: () => undefined,
     onNote: async () => undefined,
   };
-  await createBackup({ clusterId, earlier }, modules);
+  await createBackup({ clusterId, identity, earlier }, modules);
   await sink.commit();
   return path;
 }

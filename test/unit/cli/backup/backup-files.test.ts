@@ -15,6 +15,7 @@ import { openSink } from "../../../../src/cli/rows/sink.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import { backUpTo } from "./back-up.ts";
 import { FakeBucket, textIn } from "./fake-bucket.ts";
+import { planBuckets } from "../../../../src/cli/backup/restore/restore-buckets.ts";
 
 const SIGNAL = new AbortController().signal;
 let folder = "";
@@ -212,4 +213,19 @@ describe("an unreadable backup", () => {
     await sink.commit();
     await expect(Chain.open(path)).rejects.toThrow("newer kv (9.0.0)");
   });
+});
+
+test("a restore warns if a new bucket gets N=1 in a larger cluster", async () => {
+  const { properties } = new FakeBucket("carts", "off", { n: 1, r: 1, w: 1 });
+  const admin = {
+    buckets: async () => ({ buckets: [], removed: [] }),
+    members: async () => ({ members: ["n1", "n2", "n3"] }),
+  };
+  const options = { nameOf: () => "copy", cluster: { clusterId: "c" } };
+  const [plan] = await planBuckets(
+    { admin } as never,
+    [{ properties, isWhole: true, rows: 0 }],
+    options as never,
+  );
+  expect(plan?.warning).toContain("kv bucket set copy --n 3");
 });

@@ -18,6 +18,7 @@ import type { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 import { add, dropSteps, openStrong, transact } from "../../coordinator/transactions/support.ts";
 import { FakeBucket } from "./fake-bucket.ts";
+import { KvError } from "../../../../src/core/errors.ts";
 
 const SAVINGS = parseBucketName("savings");
 
@@ -242,4 +243,15 @@ test("--consistent is refused without a strong bucket, without its change feed, 
   expect(() => checkBuckets([lww, strong("off")], [])).toThrow("it is off in 'bank'");
   expect(() => checkBuckets([lww, strong("on")], [target])).toThrow("mirror's target");
   expect(() => checkBuckets([lww, strong("on")], [])).not.toThrow();
+});
+
+test("an unavailable strong bucket is left out of a consistent backup", async () => {
+  const cluster = await openBank();
+  await cluster.run(transfer(cluster.node(1), 1, DEFAULT_BUCKET));
+  const { client, consistent } = modulesOf(cluster);
+  const list = ((options: { bucket: string }) => {
+    if (options.bucket === SAVINGS) throw new KvError("read-unavailable", "too few replicas");
+    return client.list(options);
+  }) as typeof client.list;
+  expect(await backUp({ client: { ...client, list }, consistent })).toEqual({ total: 0, keys: 2 });
 });
