@@ -4150,6 +4150,15 @@ components:
                 expiresAt: { type: string }
                 expiresInMs: { type: integer }
                 trusted: { type: boolean }
+        quorumRepairs:
+          description: This member's repairs after changes of W.
+          type: array
+          items:
+            type: object
+            properties:
+              bucket: { type: string }
+              partitionsLeft: { type: integer }
+              blocker: { type: string }
         stuckIntents:
           description: How many of this node's keys a transaction has held for over 10 s. Absent if there are none.
           type: integer
@@ -4302,6 +4311,9 @@ components:
               - $ref: "#/components/schemas/BucketProperties"
               - properties:
                   name: { type: string }
+                  transition:
+                    description: The `r` and `w` in use until the bucket's are safe. Earlier writes are on `storedW` replicas.
+                    type: object
                   next:
                     description: N, R and W after the rebalance in progress; absent if they do not change.
                     $ref: "#/components/schemas/Sizes"

@@ -10,6 +10,7 @@ import { FEATURES } from "../core/releases/features.ts";
 import type { Placement, QuorumChoice } from "../ports/operations.ts";
 import { checkReadable, type Mirror } from "../core/mirror/mirror.ts";
 import { KEY_OPERATIONS } from "../core/key-operations.ts";
+import { coveringR } from "../core/buckets/quorum-transition.ts";
 
 // Routing: looks up a request's bucket, replicas and quorum size in the cluster configuration, before any replica is
 // contacted.
@@ -109,9 +110,9 @@ export function quorumOf(
   if (choice === undefined) return replicas[name];
   // A number is validated against the bucket's N, and then capped at the N that applies to this partition now.
   const size = quorumSize(name, choice, properties.n);
-  return typeof choice === "number"
-    ? Math.min(size, replicas.n)
-    : quorumSize(name, choice, replicas.n);
+  const chosen =
+    typeof choice === "number" ? Math.min(size, replicas.n) : quorumSize(name, choice, replicas.n);
+  return name === "r" ? coveringR(chosen, replicas) : chosen;
 }
 
 function quorumSize(name: "r" | "w", choice: QuorumChoice, n: number): number {

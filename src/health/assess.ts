@@ -24,6 +24,7 @@ import { optionNotes } from "./restart/option-notes.ts";
 import { suspectedPeerProblems } from "./suspected-peers.ts";
 import { newestOf, progressText } from "./progress.ts";
 import { isUnrecognised, unrecognisedNodeProblem } from "./unrecognised-nodes.ts";
+import { quorumChangeNotes } from "./plans/quorum-changes.ts";
 import { coordinatorReleaseNotes, isShutOut, upgradeNotes } from "./upgrade.ts";
 
 /** The threshold of the alert KvClockOffset. */
@@ -95,6 +96,7 @@ export function assessHealth(
       ...optionNotes(all),
       ...coordinatorReleaseNotes(all),
       ...mirrors.notes,
+      ...quorumChangeNotes(all, newest).values(),
       ...unmirroredNotes(newest?.buckets.map(({ name }) => name) ?? [], mirrorViews),
       ...(newest === undefined ? [] : quotaNotes(newest, usage)),
       ...(newest === undefined ? [] : tombstoneGcNotes(all, newest, absent.down)),

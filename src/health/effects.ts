@@ -10,6 +10,7 @@ import { supportsPlans } from "./plan-support.ts";
 import { layoutOf } from "./placement.ts";
 import { newestOf } from "./progress.ts";
 import { readObstacle, writeObstacle, type Absent } from "../core/quorum/availability.ts";
+import { quorumsInUse } from "../core/buckets/quorum-transition.ts";
 
 type BucketStatus = ClusterStatus["buckets"][number];
 
@@ -69,7 +70,9 @@ export function effectsOf(status: ClusterStatus, absent: Absent): readonly Bucke
   const situation = { status, layout, absent };
   /** Even thousands of buckets have only a few combinations of mode and quorum sizes. */
   const cache = new Map<string, Counts>();
-  return status.buckets.map(({ mode, n, name, next, r, w }) => {
+  return status.buckets.map((bucket) => {
+    const { mode, n, name, next } = bucket;
+    const { r, w } = quorumsInUse(bucket);
     const cacheKey = JSON.stringify([mode, n, r, w, next]);
     const counts = cache.get(cacheKey) ?? countsOf({ mode, n, r, w, next }, situation);
     cache.set(cacheKey, counts);
@@ -77,7 +80,7 @@ export function effectsOf(status: ClusterStatus, absent: Absent): readonly Bucke
   });
 }
 
-type Sizes = Pick<BucketStatus, "mode" | "n" | "next" | "r" | "w">;
+type Sizes = Pick<BucketStatus, "mode" | "n" | "next" | "r" | "w" | "transition">;
 
 interface Situation {
   readonly status: ClusterStatus;
@@ -107,11 +110,11 @@ export interface PartitionAvailability {
 
 /** One for each partition of the bucket. */
 export function availabilityOf(
-  { mode, n, next, r, w }: Sizes,
+  { mode, n, next, r, w, transition }: Sizes,
   { absent, layout, status }: Situation,
 ): readonly PartitionAvailability[] {
   const conditions = { mode, absent, hasMajority: !isInMinority(status, layout, absent) };
-  const properties: Bucket = { ...newBucket({}, n), n, r, w, next };
+  const properties: Bucket = { ...newBucket({}, n), n, r, w, next, transition };
   return Array.from({ length: layout.partitionCount }, (_, partition) => {
     const replicas = layout.replicaSet(partition, properties);
     const readersLeast = hasProperty(mode, "r") ? 1 : replicas.r;

@@ -94,9 +94,12 @@ function without(
 function clusterConfigOf(status: ClusterStatus): ClusterConfig | undefined {
   const layout = layoutOf(status);
   if (layout === undefined) return undefined;
-  const sizes = new Map(status.buckets.map((one) => [`${one.n} ${one.r} ${one.w}`, one]));
+  const sizes = new Map(
+    status.buckets.map((one) => [`${one.n} ${one.r} ${one.w} ${one.transition?.storedW}`, one]),
+  );
   const buckets = [...sizes.values()].map(
-    ({ n, name, r, w }) => [parseBucketName(name), { ...newBucket({}, n), n, r, w }] as const,
+    ({ n, name, r, w, transition }) =>
+      [parseBucketName(name), { ...newBucket({}, n), n, r, w, transition }] as const,
   );
   return { version: status.documentVersion, layout, buckets: new Map(buckets), removed: new Set() };
 }

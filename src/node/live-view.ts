@@ -18,6 +18,7 @@ const MEMBER_FIELDS = [
   "arrivingBlockers",
   "salvageLoss",
   "stuckIntents",
+  "quorumRepairs",
   "quarantinedRecords",
   "drain",
   "timestamp",

@@ -39,6 +39,7 @@ import { UsageCounter } from "./usage/usage-counter.ts";
 import { LocalConvergence } from "./convergence/local-convergence.ts";
 import type { QuotaCounter } from "./usage/quota-counter.ts";
 import { IntentRecovery } from "./repair/intent-recovery.ts";
+import { QuorumRepair } from "./repair/quorum-repair.ts";
 
 export interface MaintenanceOptions
   extends AntiEntropyOptions, TombstoneGcOptions, FinaliserOptions {
@@ -87,6 +88,8 @@ export class Maintenance {
   readonly intents: IntentRecovery;
   /** Deletes the records of removed buckets. */
   readonly purger: BucketPurger;
+  /** Makes a new R and W safe, and switches to them. */
+  readonly quorumRepair: QuorumRepair;
   /** Tells whether the current stage of a rebalance is finished. */
   readonly stage: Stage;
   /** Drives a rebalance from one stage to the next. */
@@ -121,6 +124,9 @@ export class Maintenance {
     this.#barrier = new SyncBarrier({ ...modules, self, resync: ownership.resync });
     const scrubbing = { barrier: this.#barrier, clientLoad, commits, repair, storage, tombstoneGc };
     this.scrub = new Scrub(options, { ...modules, ...scrubbing });
+    const oldestVersion = (): number => ownership.epochDrain.oldestVersion;
+    this.quorumRepair = new QuorumRepair({ ...modules, ...scrubbing, self, oldestVersion });
+    configManager.watch(() => this.quorumRepair.wake());
     this.treeExchange = createTreeExchange(options, modules);
     this.changeRecovery = new ChangeRecovery({ changes, clock, configManager, telemetry });
     this.enrolment = new VoterEnrolment({ ...modules, self, isUp });
@@ -161,6 +167,7 @@ export class Maintenance {
     this.#damageRepair = createDamageRepair(options, modules);
     this.#networkTasks = [
       this.scrub,
+      this.quorumRepair,
       this.changeRecovery,
       this.enrolment,
       this.finaliser,
@@ -184,7 +191,11 @@ export class Maintenance {
   }
 
   /** Handles a peer's `gc` request: flushes the disk for the peer's scrub, or starts or reports a compaction. */
-  async respondToGc(action: CompactionAction | "flush"): Promise<ReplicaResponse<Report>> {
+  async respondToGc(
+    action: CompactionAction | "flush" | "drain",
+  ): Promise<ReplicaResponse<Report>> {
+    if (action === "drain")
+      return { kind: "ok", value: utf8(JSON.stringify(this.quorumRepair.drainReport)) };
     const result =
       action === "flush" ? await this.#barrier.flush() : this.compaction.handle(action);
     // The flush has failed. Every storage error is reported as `no-space`.

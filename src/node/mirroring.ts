@@ -18,12 +18,15 @@ import type { LocalSequencer } from "../coordinator/sequencing/local-sequencer.t
 import type { Replicas } from "../ports/replicas.ts";
 import { requestPeer } from "./request-peer.ts";
 import type { MirrorModules, MirrorWorkerModules } from "./mirror/modules.ts";
+import { checkMirroredReplicas } from "./mirror/replica-limit.ts";
+import type { ConfigChanges } from "./cluster-config/config-changes.ts";
 
 // A mirror replicates a bucket between two clusters, its sites. This file wires the classes that run mirrors.
 
 type CommonParts = Omit<BaseNodeParts, "mirrors">;
 
 interface MemberParts extends CommonParts {
+  readonly changes: ConfigChanges;
   readonly maintenance: Maintenance;
   readonly ownership: Ownership;
   readonly store: Store;
@@ -122,6 +125,7 @@ export class Mirroring {
     });
     const serviceModules = mirrorModulesOf(options, parts, this.member, ownership.resync);
     this.service = new MirrorService(serviceModules);
+    parts.changes.check = (change) => checkMirroredReplicas(change, serviceModules);
     this.#modules = {
       ...serviceModules,
       self,

@@ -565,6 +565,9 @@ function memberStatusOf(options: NodeOptions, parts: NodeParts): MemberStatus {
     get arrivingProgress() {
       return ownership.copiers.inboundProgress;
     },
+    get quorumRepairs() {
+      return control.maintenance.quorumRepair.status;
+    },
     get awaited() {
       return control.maintenance.stage.awaited;
     },

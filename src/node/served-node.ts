@@ -23,6 +23,7 @@ import type { CompactionAction, CompactionStatus } from "../core/compaction.ts";
 import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
 import type { Mirrors } from "../ports/mirrors.ts";
 import type { Clock } from "../ports/clock.ts";
+import type { QuorumRepairStatus } from "../core/buckets/quorum-transition.ts";
 
 /** What the HTTP layer and the process need from a node, whether it is a member or a coordinator-only node. */
 export interface ServedNode {
@@ -99,6 +100,8 @@ export interface MemberStatus {
   /** How many keys a transaction has kept locked for longer than `STUCK_INTENT_MS`. */
   readonly stuckIntents: number;
   readonly quarantinedRecords: number;
+  /** The repairs that this member runs after changes of W. */
+  readonly quorumRepairs: readonly QuorumRepairStatus[];
   /** The replicas from which copying the partitions in `arriving` has failed, and why. */
   readonly arrivingBlockers: readonly CopyBlocker[];
   readonly tombstoneGc: TombstoneGcView;

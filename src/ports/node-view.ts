@@ -15,6 +15,7 @@ import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { CopyEstimate } from "../core/resync/copy-progress.ts";
 import type { CompactionAction, CompactionStatus } from "../core/compaction.ts";
 import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
+import type { QuorumRepairStatus } from "../core/buckets/quorum-transition.ts";
 
 // What a node reports about itself and its cluster. The HTTP layer renders `NodeView` as the status and health routes,
 // which `kv status` and the console read. `node/live-view.ts` implements it.
@@ -152,6 +153,8 @@ export interface NodeView {
   readonly options?: { readonly requestTimeoutMaxMs: number; readonly salvage: boolean };
   /** How many of its keys a transaction has held for too long. */
   readonly stuckIntents?: number | undefined;
+  /** The repairs that this member runs after changes of W. */
+  readonly quorumRepairs?: readonly QuorumRepairStatus[] | undefined;
   /** undefined unless a salvage has left something for an operator to decide. */
   readonly salvageLoss?: SalvageLoss | undefined;
   /** The number of partitions that a rebalance is moving to this node and that are not copied yet. */

@@ -50,7 +50,10 @@ export async function simulate(
   const { time, machines, sometimes } = world;
   for (const machine of machines) machine.start();
   await time.runUntil(() => isHealed(world), { withinMs: HEAL_MS_MAX });
-  if ((scenario.coordination ?? scenario.retries) !== undefined && upgrade === undefined) {
+  if (
+    (scenario.coordination ?? scenario.retries ?? scenario.switchesQuorums) !== undefined &&
+    upgrade === undefined
+  ) {
     // Until then, touches and increments are refused, and delayed attempts are not guarded against.
     // Messages are already being lost, and a lost vote costs 20 s.
     const isFinal = (): boolean => world.now.members.every((it) => it.clusterConfig?.finalisation);
@@ -81,6 +84,7 @@ export async function simulate(
   // suspect until the next heartbeat.
   if (scenario.joiners !== undefined) await time.advance(2 * scenario.heartbeatEveryMs);
   await repairCorruptRecords(world);
+  await owner.untilSwitched();
   if (scenario.antiEntropy === true) await checkCaughtUp(world, keysOf(scenario));
   const recorded = await time.settled<Partial<History>>(workload.end(), { withinMs: RUN_MS_MAX });
   await rejectPartialWrite(world, keysOf(scenario));

@@ -13,6 +13,7 @@ import {
 } from "../../core/quorum/availability.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { ClusterView } from "./cluster-view.ts";
+import { coveringR, quorumsInUse } from "../../core/buckets/quorum-transition.ts";
 
 /** `r` and `w` override the bucket's, as on a single request. */
 export interface QuorumRequest {
@@ -53,7 +54,8 @@ export function bucketQuorums(view: ClusterView, request: QuorumRequest): Bucket
   const bucket = parseBucketName(request.bucket);
   const found = status.buckets.find(({ name }) => name === bucket);
   if (found === undefined) throw bucketNotFound(bucket);
-  const { mode, n, next, r, w } = found;
+  const { mode, n, next, transition } = found;
+  const { r, w } = quorumsInUse(found);
   if (!hasProperty(mode, "r") && (request.r ?? request.w) !== undefined) {
     throw new CliError(
       EXIT.usage,
@@ -65,7 +67,7 @@ export function bucketQuorums(view: ClusterView, request: QuorumRequest): Bucket
     if (typeof choice !== "number" || choice <= n) continue;
     throw new CliError(EXIT.usage, `--${name} ${choice} is above N=${n} of bucket '${bucket}'`);
   }
-  const properties = { ...newBucket({}, n), n, r, w, next };
+  const properties = { ...newBucket({}, n), n, r, w, next, transition };
   return {
     bucket,
     n,
@@ -90,7 +92,8 @@ export function obstaclesOf(
     const reason = `${coordinator} coordinates no requests: ${clockProblem}`;
     return { read: reason, write: reason };
   }
-  const r = sizeOf(request.r, replicas.n) ?? replicas.r;
+  const chosenR = sizeOf(request.r, replicas.n);
+  const r = chosenR === undefined ? replicas.r : coveringR(chosenR, replicas);
   const w = sizeOf(request.w, replicas.n) ?? replicas.w;
   return {
     read: describe(readObstacle(replicas, r, conditions)),

@@ -2,6 +2,7 @@ import type { CredentialStatus } from "../../core/access/credential-status.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { jsonObject } from "../responses/response.ts";
 import type { Bucket } from "./bucket-calls.ts";
+import type { QuorumRepairStatus, QuorumTransition } from "../../core/buckets/quorum-transition.ts";
 
 /** One node's view of its cluster, from `GET /v1/cluster`. */
 export interface ClusterStatus {
@@ -39,6 +40,8 @@ export interface ClusterStatus {
   readonly options?: { readonly requestTimeoutMaxMs: number; readonly salvage: boolean };
   /** How many of its keys a transaction has held for over 10 s; absent if there are none. */
   readonly stuckIntents?: number;
+  /** The repairs that this member runs after changes of W. */
+  readonly quorumRepairs?: readonly QuorumRepairStatus[];
   /** Set while the node is resyncing and its replica serves no reads in some partitions; null if it is in sync. */
   readonly resync: ResyncStatus | null;
   /** Part of the node's database is corrupt, so those partitions cannot be copied from it. Older nodes omit it. */
@@ -200,6 +203,8 @@ interface BucketStatus extends Pick<
 > {
   /** N, R and W after the rebalance in progress; absent if they do not change. */
   readonly next?: Pick<Bucket, "n" | "r" | "w"> | undefined;
+  /** The quorums that requests use until `r` and `w` are safe. */
+  readonly transition?: QuorumTransition | undefined;
 }
 
 /** @returns undefined if the body is not a Quorate node's cluster status. */

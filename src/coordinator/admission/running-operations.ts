@@ -4,12 +4,13 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Layout } from "../../core/layout/layout.ts";
 
 /**
- * The running operations that began under one layout, and after the same removals of buckets. A layout assigns the
+ * The running operations that began under one version of the cluster configuration. Its layout assigns the
  * partitions to members, and its epoch numbers it.
  */
 export interface Cohort {
   readonly layout: Layout;
   readonly lastRemoval: number;
+  readonly version: number;
   count: number;
 }
 
@@ -39,10 +40,10 @@ export class RunningOperations {
 
   /** Call this before the operation picks its replicas, or in the same synchronous step. */
   begin(): Cohort {
-    const { layout, removals } = this.#clusterConfig();
+    const { layout, removals, version } = this.#clusterConfig();
     const lastRemoval = removals?.last ?? 0;
-    if (this.#newest?.layout !== layout || this.#newest.lastRemoval !== lastRemoval) {
-      this.#newest = { layout, lastRemoval, count: 0 };
+    if (this.#newest?.layout !== layout || this.#newest.version !== version) {
+      this.#newest = { layout, lastRemoval, version, count: 0 };
       this.#cohorts = [...this.#cohorts.filter(({ count }) => count > 0), this.#newest];
     }
     this.#newest.count += 1;
@@ -57,6 +58,11 @@ export class RunningOperations {
   get oldestEpoch(): number {
     const { layout } = this.#cohorts.find(({ count }) => count > 0) ?? this.#clusterConfig();
     return layout.epoch.number;
+  }
+
+  /** The same for the version of the configuration, which has each bucket's W. */
+  get oldestVersion(): number {
+    return (this.#cohorts.find(({ count }) => count > 0) ?? this.#clusterConfig()).version;
   }
 
   /**

@@ -73,7 +73,7 @@ export const PROPERTIES: {
     parse: replicas,
     default: ({ n }) => majority(n),
     modes: ["lww", "siblings"],
-    doc: "replicas that must acknowledge a write; raising it does not affect earlier writes",
+    doc: "replicas that must acknowledge a write",
   },
   durability: {
     ...enumeration("sync", "async"),

@@ -26,8 +26,8 @@ export function uncoveredPartitions(
  * How many of a partition's replicas a page must read: N − W + 1 to overlap every write quorum, and at least R to be as
  * new as a read. A replica that is still copying the partition may respond too, so each one raises the number.
  */
-export function logsNeeded({ n, r, w, extra }: ReplicaSet): number {
-  return Math.max(r, n - w + 1) + extra;
+export function logsNeeded({ n, r, w, storedW = w, extra }: ReplicaSet): number {
+  return Math.max(r, n - storedW + 1) + extra;
 }
 
 /**

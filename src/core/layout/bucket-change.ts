@@ -10,6 +10,8 @@ import { isFinal, notFinal } from "./finalisation.ts";
 import type { Bucket } from "./replica-set.ts";
 import { mirrorOf, type Mirror } from "../mirror/mirror.ts";
 import { copiedProperties, type CopiedProperties } from "../mirror/properties.ts";
+import { quorumsInUse, transitionTo } from "../buckets/quorum-transition.ts";
+import { checkSiblingsReplicas } from "./quorum-resize.ts";
 
 // How the creation, modification and removal of buckets and their mirrors change the cluster configuration. All
 // functions are pure, and return the same object if a change has no effect, so that a retry is harmless.
@@ -86,6 +88,14 @@ export interface NamesChange {
   readonly upTo: number;
 }
 
+/** Takes a bucket's `transition` as far towards its R and W as is safe. Only nodes create it. */
+export interface SwitchQuorumsChange {
+  readonly kind: "switch-quorums";
+  readonly name: BucketName;
+  /** All replicas have the writes from before this configuration version. */
+  readonly repairedSince?: number | undefined;
+}
+
 /** Advice for an operator who removed a bucket only to empty it, and now finds its name reserved. */
 export const EMPTY_INSTEAD_ADVICE =
   "To empty a bucket and keep its name, use 'kv del --all' instead of removing it";
@@ -154,16 +164,45 @@ function withBucket(
     ? newBucket(wanted, replicasMax)
     : changedBucket(before, wanted, before.n);
   if (!isNew) checkQuorumsKept(name, before, properties);
+  if (before === undefined) checkSiblingsReplicas(properties);
   checkFeaturesEnabled(config, properties);
   if (mirrorOf(config, name) !== undefined) checkMirrorable(name, properties);
   const after = withChangeFeed(config, before, properties);
-  if (before !== undefined && sameProperties(before, after)) return config;
+  if (before && sameProperties(before, { ...after, transition: before.transition })) return config;
   if (before !== undefined && expect === "absent") {
     throw new KvError(
       "bucket-exists",
       `bucket '${name}' already exists with the properties ${JSON.stringify(before)}`,
     );
   }
+  return withStoredBucket(config, name, before ? withTransition(config, before, after) : after);
+}
+
+/** @throws KvError `upgrade-incomplete` if R must stay higher for now, because an earlier release would drop the transition */
+function withTransition(config: ClusterConfig, before: Bucket, after: Bucket): Bucket {
+  if (after.r === before.r && after.w === before.w) return after;
+  const transition = transitionTo(after, quorumsInUse(before), config.version + 1);
+  if (isFinal(config, FEATURES["quorum-transitions"].since)) return { ...after, transition };
+  if (transition === undefined || transition.r === after.r) return after;
+  const what = `going from r=${before.r} w=${before.w} to r=${after.r} w=${after.w} could hide acknowledged writes now; it is safe`;
+  throw notFinal(what, "quorum-transitions");
+}
+
+/** A late repair counts for no later transition, even of a new bucket of this name, because versions are not reused. */
+export function switchedQuorums(
+  config: ClusterConfig,
+  { name, repairedSince }: SwitchQuorumsChange,
+): ClusterConfig {
+  const bucket = config.buckets.get(name);
+  const from = bucket?.transition;
+  if (bucket === undefined || from === undefined) return config;
+  const storedW = repairedSince === from.since ? from.w : from.storedW;
+  if (storedW === from.storedW && from.w === bucket.w) return config;
+  const transition = transitionTo(bucket, { ...from, storedW }, config.version + 1);
+  return withStoredBucket(config, name, { ...bucket, transition });
+}
+
+function withStoredBucket(config: ClusterConfig, name: BucketName, after: Bucket): ClusterConfig {
   // Buckets with equal properties share one object, as in a parsed configuration.
   const shared = [...config.buckets.values()].find((one) => sameProperties(one, after));
   const buckets = new Map(config.buckets).set(name, shared ?? after);
@@ -201,7 +240,7 @@ function checkMirrorable(name: BucketName, { changes, durability }: BucketProper
 function checkQuorumsKept(name: BucketName, before: Bucket, after: BucketProperties): void {
   const changed = (["r", "w"] as const).find((size) => after[size] !== before[size]);
   if (before.next === undefined || changed === undefined) return;
-  const detail = `${changed}: n of '${name}' is going from ${before.n} to ${before.next.n}; change ${changed} after that rebalance has finished`;
+  const detail = `${changed}: n of '${name}' is going from ${before.n} to ${before.next.n}; change ${changed} after that rebalance has finished, or give n=${before.next.n} with it`;
   throw new KvError("bucket-property-invalid", detail);
 }
 
@@ -358,7 +397,7 @@ function removedError({ removals }: ClusterConfig, name: BucketName): KvError {
 }
 
 /** Includes the fields that only one of them has, such as a pending change of N. */
-function sameProperties(a: BucketProperties, b: BucketProperties): boolean {
+function sameProperties(a: Bucket, b: Bucket): boolean {
   const names = [...Object.keys(a), ...Object.keys(b)];
   return names.every((name) => Reflect.get(a, name) === Reflect.get(b, name));
 }

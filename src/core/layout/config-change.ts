@@ -6,12 +6,14 @@ import {
   changedBuckets,
   checkGeneration,
   parseBucketChange,
+  switchedQuorums,
   withoutNames,
   changedMirror,
   type BucketChange,
   type NamesChange,
   type MirrorChange,
   type MirrorsChange,
+  type SwitchQuorumsChange,
 } from "./bucket-change.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { propertiesJson } from "./config-json.ts";
@@ -48,6 +50,7 @@ import {
 //
 //     put, remove                creates or modifies a bucket; removes one
 //     release-names              frees the names of removed buckets for reuse
+//     switch-quorums             moves a bucket on to its new R and W
 //     mirror, mirrors            changes the replication of one bucket, or of several, to or from another cluster
 //     add-member, remove-member  starts a rebalance for one member
 //     plan, take-back            starts a rebalance that combines several changes; cancels a rebalance
@@ -67,6 +70,7 @@ type VotedChange = PlanChange | CancelPlanChange | VoterChange;
 export type ConfigChange =
   | BucketChange
   | NamesChange
+  | SwitchQuorumsChange
   | MemberChange
   | FinaliseChange
   | VotedChange
@@ -119,6 +123,8 @@ function changedByKind(
   switch (change.kind) {
     case "release-names":
       return withoutNames(config, change);
+    case "switch-quorums":
+      return switchedQuorums(config, change);
     case "finalise":
       return finalised(config, change);
     case "transfer-limit":
@@ -174,7 +180,7 @@ function withTransferLimit(config: ClusterConfig, change: TransferLimitChange): 
   return { ...config, version: config.version + 1, transferLimit };
 }
 
-/** Changing N requires a rebalance. All other properties change immediately. */
+/** Changing N requires a rebalance. */
 function putBucket(
   config: ClusterConfig,
   change: Extract<BucketChange, { readonly kind: "put" }>,

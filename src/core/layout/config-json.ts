@@ -15,6 +15,7 @@ import type { KeptOrders } from "./preference-lists.ts";
 import { parseSizes } from "./quorum-resize.ts";
 import { parseDirectoryIds, parseVoters } from "./voters.ts";
 import type { Mirror } from "../mirror/mirror.ts";
+import type { QuorumTransition } from "../buckets/quorum-transition.ts";
 
 // Converts the cluster configuration to and from the JSON that nodes store and exchange. Earlier releases read the same
 // JSON during an upgrade, so field names never change, and a newer field is omitted until it is used.
@@ -96,11 +97,12 @@ export function clusterConfigText(config: ClusterConfig): string {
  * change feed. A property that earlier releases do not know is omitted while it has its default
  * (`isOmittedFromConfig`).
  */
-function bucketJson({ changesSince, ...bucket }: Bucket): unknown {
+function bucketJson({ changesSince, transition, ...bucket }: Bucket): unknown {
   const entries = Object.entries(propertiesJson(bucket));
   return {
     ...Object.fromEntries(entries.filter(([name, value]) => !isOmittedFromConfig(name, value))),
     ...(changesSince !== undefined && { changesSince }),
+    ...(transition && { transition }),
   };
 }
 
@@ -110,7 +112,7 @@ export function propertiesJson(
 ): Readonly<Record<string, unknown>> {
   const entries = Object.entries(properties)
     // The argument may be a whole `Bucket`, whose state is not among the properties that an operator sets.
-    .filter(([name]) => name !== "next" && name !== "changesSince")
+    .filter(([name]) => name !== "next" && name !== "changesSince" && name !== "transition")
     // Backups store this JSON, and earlier releases must be able to create an ordinary bucket from it.
     .filter(([name, value]) => name !== "partitionSegments" || value !== undefined);
   return Object.fromEntries(
@@ -120,7 +122,7 @@ export function propertiesJson(
 
 /**
  * Parses JSON that a node has written: it comes with a checksum, from this node's disk or an authenticated peer. The
- * validation is not complete. Each mirror and each count in `removedSegments` is taken on trust. A `layout`, `mirrors`
+ * validation is not complete. Mirrors, transitions and `removedSegments` are taken on trust. A `layout`, `mirrors`
  * or `removedSegments` that is not an object counts as absent, as does a `votedSince` or `changesSince` that is not a
  * number.
  *
@@ -212,10 +214,11 @@ function parseBuckets(
   const members = fullMembers.length;
   const bucketOf = memoised(
     ([raw, next]: readonly [unknown, ReplicaSizes | undefined]): Bucket => {
-      const { changesSince, ...properties } = Object.fromEntries(fieldsOf(raw) ?? []);
+      const { changesSince, transition, ...properties } = Object.fromEntries(fieldsOf(raw) ?? []);
       return {
         ...newBucket(parseProperties(properties), members),
         ...(typeof changesSince === "number" && { changesSince }),
+        ...(transition !== undefined && { transition: transition as QuorumTransition }),
         ...(next && { next: { ...next } }),
       };
     },

@@ -2,6 +2,7 @@ import type { BucketName, NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import type { Layout } from "./layout.ts";
 import { quorumMin, type Bucket } from "./replica-set.ts";
+import { quorumsInUse } from "../buckets/quorum-transition.ts";
 
 // What it costs to declare members dead: which acknowledged writes may be lost, and when the rebalance can no longer be
 // cancelled or restarted. `plan.ts` rejects a plan on these grounds, and `kv status` uses them for its advice.
@@ -25,7 +26,8 @@ export function dataAtRisk(
   if (dead.length === 0) return [];
   const risks: DataRisk[] = [];
   for (const [name, bucket] of buckets) {
-    const { n, w } = bucket;
+    const { n } = bucket;
+    const w = quorumsInUse(bucket).storedW;
     // Only N − W + 1 replicas are sure to include one of the W that acknowledged a write.
     const atRisk = liveSourceCounts(layout, bucket, dead).filter((count) => count < n - w + 1);
     if (atRisk.length > 0) risks.push({ bucket: name, w, partitions: atRisk.length });
@@ -42,7 +44,9 @@ export function servesWithoutQuorum({ buckets, layout }: ClusterConfig): boolean
   const { dead = [], stage } = layout.transfer ?? {};
   if (dead.length === 0 || stage !== "moving") return false;
   return [...new Set(buckets.values())].some((bucket) =>
-    liveSourceCounts(layout, bucket).some((count) => count < quorumMin(bucket)),
+    liveSourceCounts(layout, bucket).some(
+      (count) => count < quorumMin({ ...bucket, ...bucket.transition }),
+    ),
   );
 }
 

@@ -12,6 +12,7 @@ import {
 } from "./preference-lists.ts";
 import { movingReplicaSet, replicaSet, type Bucket, type ReplicaSet } from "./replica-set.ts";
 import type { Member } from "./member.ts";
+import { quorumsInUse } from "../buckets/quorum-transition.ts";
 
 /** Identifies a layout. Nodes with the same number but different hashes must never serve requests together. */
 export interface Epoch {
@@ -179,8 +180,16 @@ export class Layout {
   }
 
   #replicaSet(partition: number, bucket: Bucket): ReplicaSet {
+    const set = this.#replicasInUse(partition, bucket);
+    const { storedW } = quorumsInUse(bucket);
+    const isChanging = bucket.transition !== undefined || bucket.next !== undefined;
+    return isChanging && storedW < set.w ? { ...set, storedW } : set;
+  }
+
+  #replicasInUse(partition: number, bucket: Bucket): ReplicaSet {
+    const { r, w } = quorumsInUse(bucket);
     // A bucket has `next` only if the rebalance changes its N, R or W.
-    const { n, r, w, next = { n, r, w } } = bucket;
+    const { n, next = { n, r, w } } = bucket;
     const previous = { list: this.#current.list(partition, n), n, r, w };
     if (this.#next === undefined || this.transfer?.stage !== "moving") return replicaSet(previous);
     const after = { list: this.#next.list(partition, next.n), ...next };

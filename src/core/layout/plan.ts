@@ -16,8 +16,11 @@ import {
 import { hasMember, isSameMember, type Member } from "./member.ts";
 import { NOTHING_KEPT, type SizeChange } from "./preference-lists.ts";
 import type { Bucket, ReplicaSizes } from "./replica-set.ts";
-import { sizesAfter, type WantedSizes } from "./quorum-resize.ts";
+import { checkSiblingsReplicas, sizesAfter, type WantedSizes } from "./quorum-resize.ts";
 import { withRemovedDirectories } from "./voters.ts";
+import { transitionAfterResize } from "../buckets/quorum-transition.ts";
+import { FEATURES } from "../releases/features.ts";
+import { isFinal } from "./finalisation.ts";
 
 // How a rebalance changes the cluster configuration. An operator's plan (members that join, leave or are dead, new
 // zones and weights, a new N) is stored as the layout's `transfer`. All functions are pure;
@@ -160,7 +163,11 @@ export function advanced(
   // Their ids come from the peers' reports, and from the members' votes, each of which is bound to a directory.
   const left = fullMembers.filter(({ id }) => !hasMember(transfer.to, id));
   const votingDirectories = left.flatMap(({ id }) => config.voters?.get(id) ?? []);
-  const buckets = mapBuckets(config.buckets, (bucket) => withFinalSizes(bucket, bucket.next));
+  const buckets = mapBuckets(config.buckets, (bucket) => {
+    const { next } = bucket;
+    const transition = next && transitionAfterResize(bucket, next, config.version + 1);
+    return withFinalSizes(next ? { ...bucket, transition } : bucket, next);
+  });
   return {
     ...withLayout(config, transfer.to, undefined, transfer.kept ?? NOTHING_KEPT),
     buckets,
@@ -307,13 +314,17 @@ function resized(
     if (config.buckets.has(name)) continue;
     throw new KvError("bucket-not-found", `bucket '${name}' was never created, or was removed`);
   }
+  const hasTransitions = isFinal(config, FEATURES["quorum-transitions"].since);
   return mapBuckets(config.buckets, (bucket, name) => {
     const { next: pending, ...current } = bucket;
     // This plan's request takes precedence over that of the rebalance in progress (`pending`), and then the default.
     const sizes = wanted.get(name) ?? pending ?? grownDefault(config, name, members);
     const next =
-      sizes === undefined || sizes.n === current.n ? undefined : sizesAfter(name, current, sizes);
+      sizes === undefined || sizes.n === current.n
+        ? undefined
+        : sizesAfter(name, current, sizes, { hasTransitions });
     const n = next?.n ?? current.n;
+    if (wanted.has(name) && n > current.n) checkSiblingsReplicas({ ...current, n });
     if (n > members) {
       const advice = "add members, or lower its n in the same plan";
       throw refusedMembers(

@@ -3,6 +3,7 @@ import { fieldsOf } from "../encoding/json-fields.ts";
 import { KvError } from "../errors.ts";
 import { parseBucketName, type BucketName } from "../ids.ts";
 import type { Bucket, ReplicaSizes } from "./replica-set.ts";
+import { SIBLINGS_REPLICAS_MAX } from "../version/siblings/successor.ts";
 
 /** N is required. R and W are derived from it unless given. */
 export type WantedSizes = Pick<ReplicaSizes, "n"> & Partial<ReplicaSizes>;
@@ -11,31 +12,42 @@ export type WantedSizes = Pick<ReplicaSizes, "n"> & Partial<ReplicaSizes>;
  * N, R and W of a bucket after a change of N. A quorum that was a majority, or all replicas, remains so, and R + W > N
  * is preserved.
  *
- * While the bucket's partitions are moving, each quorum must contain a quorum of the old replicas and one of the new.
- * It is that of the smaller N plus all additional replicas (`movingReplicaSet`). For example, N=3, W=2 becomes N=5,
- * W=3. A write then needs 2 + 2 of the 5 replicas, which include at least 2 of the old 3. Those 4 would be too few for
- * a new W of 5. So R and W may change only in the same direction as N, and by no more than N does.
- *
+ * @param hasTransitions whether a `transition` can follow the rebalance. Otherwise R and W may change only in the same
+ * direction as N, and by no more than N does. From N=3, W=2 to N=5, copying leaves a write on 2 + 2 replicas, which are
+ * too few for a new W of 5.
  * @throws KvError `bucket-property-invalid`
  */
-export function sizesAfter(name: BucketName, bucket: Bucket, wanted: WantedSizes): ReplicaSizes {
+export function sizesAfter(
+  name: BucketName,
+  bucket: Bucket,
+  wanted: WantedSizes,
+  { hasTransitions = true } = {},
+): ReplicaSizes {
   const { n } = wanted;
   const r = wanted.r ?? scaledQuorum(bucket.r, bucket.n, n);
   const scaledW = scaledQuorum(bucket.w, bucket.n, n);
   const quorumsIntersect = bucket.r + bucket.w > bucket.n;
   const w = wanted.w ?? (quorumsIntersect ? Math.max(scaledW, n + 1 - r) : scaledW);
   const after = { n, r, w };
+  const isFree = hasTransitions && bucket.mode !== "strong";
   for (const size of ["r", "w"] as const) {
     // The quorum may stay, move by as much as N does, or be anywhere in between.
     const shifted = bucket[size] + n - bucket.n;
-    const least = Math.max(1, Math.min(bucket[size], shifted));
-    const most = Math.min(n, Math.max(bucket[size], shifted));
+    const least = isFree ? 1 : Math.max(1, Math.min(bucket[size], shifted));
+    const most = isFree ? n : Math.min(n, Math.max(bucket[size], shifted));
     if (after[size] >= least && after[size] <= most) continue;
     const range = least === most ? `${least}` : `${least} to ${most}`;
-    const detail = `${size}: while n of '${name}' goes from ${bucket.n} to ${n}, ${size} can become ${range}; change it further afterwards`;
+    const detail = `${size}: while n of '${name}' goes from ${bucket.n} to ${n}, ${size} can become ${range}${isFree ? "" : "; change it further afterwards"}`;
     throw new KvError("bucket-property-invalid", detail);
   }
   return after;
+}
+
+/** @throws KvError `bucket-property-invalid` */
+export function checkSiblingsReplicas({ mode, n }: Pick<Bucket, "mode" | "n">): void {
+  if (mode !== "siblings" || n <= SIBLINGS_REPLICAS_MAX) return;
+  const detail = `n: a siblings bucket has at most ${SIBLINGS_REPLICAS_MAX} replicas, or a key's siblings could outgrow a message between nodes`;
+  throw new KvError("bucket-property-invalid", detail);
 }
 
 function scaledQuorum(size: number, n: number, next: number): number {

@@ -1,6 +1,7 @@
 import type { BucketProperties } from "../buckets/bucket.ts";
 import type { NodeId } from "../ids.ts";
 import { queryQuorumMin } from "../buckets/query-quorum-size.ts";
+import type { QuorumTransition } from "../buckets/quorum-transition.ts";
 
 /** N, R and W. */
 export type ReplicaSizes = Pick<BucketProperties, "n" | "r" | "w">;
@@ -9,6 +10,8 @@ export type ReplicaSizes = Pick<BucketProperties, "n" | "r" | "w">;
 export interface Bucket extends BucketProperties {
   /** Its sizes after the current rebalance; undefined if they do not change. */
   readonly next?: ReplicaSizes | undefined;
+  /** Set until a change of R and W is safe. */
+  readonly transition?: QuorumTransition | undefined;
   /** The configuration version that enabled its change feed; undefined if the feed is disabled. */
   readonly changesSince?: number | undefined;
 }
@@ -21,6 +24,8 @@ export interface ReplicaSet extends ReplicaSizes {
   /** In order of preference. */
   readonly list: readonly NodeId[];
   readonly extra: number;
+  /** Set while earlier writes may be on only this many replicas, which is fewer than `w`. */
+  readonly storedW?: number;
 }
 
 /** One of the two sets of replicas that a moving partition has. */
@@ -36,8 +41,7 @@ export function replicaSet({ list, n, r, w }: ReplicaSide): ReplicaSet {
  * The replicas of a moving partition: the union of the previous and the next ones. Its quorums are those of the smaller
  * N plus all additional replicas. Only joining replicas are outside the previous set and only leaving ones outside the
  * next, so each quorum contains a quorum of both sides. For example, from [n1, n2, n3] to [n2, n3, n4] with W=2, the
- * list has all four and `extra` is 1, so a write needs three. This holds as long as R and W change by no more than N
- * does (`sizesAfter`).
+ * list has all four and `extra` is 1, so a write needs three.
  *
  * Previous replicas that were declared dead are left out, and each quorum needs as many of the remaining ones as
  * before. If fewer than a quorum remain, all replicas in the list must respond.

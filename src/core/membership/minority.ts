@@ -1,5 +1,6 @@
 import type { BucketProperties } from "../buckets/bucket.ts";
 import { queryQuorumMin } from "../buckets/query-quorum-size.ts";
+import { quorumsInUse } from "../buckets/quorum-transition.ts";
 
 /**
  * Another member's reachability from this node. `ended`: nothing listens at its address, so it serves no clients.
@@ -30,7 +31,9 @@ export function isInMinority(
   // Assume the worst key of each bucket: all lost and ended members are among its N replicas. A write also needs
   // `queryQuorumMin` replicas, for the query of the key's newest timestamp.
   const unreached = reachabilities.length - reachedPeers;
-  for (const { n, r, w } of buckets) {
+  for (const bucket of buckets) {
+    const { n } = bucket;
+    const { r, w } = quorumsInUse(bucket);
     if (n - unreached < Math.max(r, w, queryQuorumMin({ n, r, w }))) return true;
   }
   return false;

@@ -13,17 +13,20 @@ export interface CoordinatorHeartbeatMessage {
   readonly isLeaving: boolean;
   /** The oldest layout epoch that its operations still use, for which a rebalance waits. A leaving node omits it. */
   readonly oldestEpoch?: number | undefined;
+  /** The oldest configuration version that they use. It needs `oldestEpoch`, and the feature `quorum-transitions`. */
+  readonly oldestVersion?: number | undefined;
 }
 
 export function encodeCoordinatorHeartbeat(
   writer: ByteWriter,
   heartbeat: CoordinatorHeartbeatMessage,
 ): void {
-  const { from, configVersion, isLeaving, oldestEpoch } = heartbeat;
+  const { from, configVersion, isLeaving, oldestEpoch, oldestVersion } = heartbeat;
   writer.shortText(from);
   writer.u32(configVersion);
   writer.u8(isLeaving ? 1 : 0);
   if (oldestEpoch !== undefined) writer.u32(oldestEpoch);
+  if (oldestVersion !== undefined) writer.u32(oldestVersion);
 }
 
 /** @throws DecodeError */
@@ -34,6 +37,7 @@ export function decodeCoordinatorHeartbeat(reader: ByteReader): CoordinatorHeart
   const leaving = reader.u8();
   if (leaving > 1) throw new DecodeError("invalid flag");
   const optional = reader.ended ? {} : { oldestEpoch: reader.u32() };
+  const later = reader.ended ? {} : { oldestVersion: reader.u32() };
   reader.finish();
-  return { from, configVersion, isLeaving: leaving === 1, ...optional };
+  return { from, configVersion, isLeaving: leaving === 1, ...optional, ...later };
 }

@@ -586,11 +586,12 @@ const REQUESTS = {
    * `compaction`). `flush` makes the member fsync what the sender's scrub has compared (feature `sync-barriers`).
    */
   gc: rowWithVariants<
-    Request<"gc", { readonly action: CompactionAction | "flush" }>,
+    Request<"gc", { readonly action: CompactionAction | "flush" | "drain" }>,
     Report,
-    CompactionAction | "flush"
+    CompactionAction | "flush" | "drain"
   >({
-    tags: { flush: 0xe1, show: 0xe2, compact: 0xe4 },
+    // `drain` asks for the oldest configuration version in use, and needs the feature `quorum-transitions`.
+    tags: { flush: 0xe1, show: 0xe2, compact: 0xe4, drain: 0xeb },
     variantOf: ({ action }) => action,
     decode: (reader, action) => finished(reader, { kind: "gc", action }),
     response: REPORT,

@@ -104,6 +104,8 @@ export const FEATURES = {
   removals: { since: "0.8.0", sent: "final" },
   /** The scrub makes all members flush, so that its progress survives restarts: `node/repair/sync-barrier.ts`. */
   "sync-barriers": { since: "0.8.0", sent: "final" },
+  /** A bucket's `transition` to a new R and W, and reports of the oldest configuration version that operations use. */
+  "quorum-transitions": { since: "0.9.0", sent: "final" },
   /** Requests to start a compaction, and to report its progress: `compaction.ts`. */
   compaction: { since: "0.8.0", sent: "known" },
   /** A sequencer rejects a write that would enlarge its key: `mustNotGrow` in `messages/sequencer.ts`. */

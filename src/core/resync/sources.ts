@@ -7,6 +7,7 @@ import { changedAt } from "../merkle/record-hash.ts";
 import { keyWatermark } from "../mirror/mirror.ts";
 import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../record-key.ts";
 import type { KvRecord } from "../version/record.ts";
+import { quorumsInUse } from "../buckets/quorum-transition.ts";
 
 // Decides from which other replicas, its sources, a node must copy a partition: in a resync, after its data directory
 // has lost data, or in an inbound transfer, when a rebalance makes it a replica. `node/resync/copier.ts` does the
@@ -114,7 +115,7 @@ function othersNeeded(
   sources: readonly NodeId[],
 ): number {
   // N − W + 1: any this many replicas include one that has each acknowledged write.
-  const coveringCount = recoveryQuorum(bucket);
+  const coveringCount = recoveryQuorum({ n: bucket.n, w: quorumsInUse(bucket).storedW });
   const selfCount = sources.includes(node) ? 1 : 0;
   // So many replicas were declared dead that the rest cannot cover every write. The operator has accepted that.
   if (sources.length < coveringCount) return sources.length - selfCount;

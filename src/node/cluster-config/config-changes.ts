@@ -14,6 +14,7 @@ import { sleep, type Clock, type Instant } from "../../ports/clock.ts";
 import type { ConfigClient } from "./config-client.ts";
 import type { ConfigManager } from "./config-manager.ts";
 import type { MajorityChanges } from "./majority-changes.ts";
+import { awaitsLowerW } from "../../core/buckets/quorum-transition.ts";
 
 const QUEUED_CHANGES_MAX = 16;
 /** The time limit for one change, which may have to wait for the leases of unreachable members to expire. */
@@ -54,6 +55,8 @@ interface ConfigChangesModules {
  * Only full members must respond. One that is joining or has just left is notified, but need not respond.
  */
 export class ConfigChanges {
+  /** Rejects a change for a reason outside the configuration. `Mirroring` sets this, because it is created later. */
+  check: ((change: ConfigChange) => Promise<void>) | undefined;
   readonly #modules: ConfigChangesModules;
   #lastQueued: Promise<unknown> = Promise.resolve();
   #queuedCount = 0;
@@ -159,10 +162,11 @@ export class ConfigChanges {
   }
 
   async #apply(requested: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
-    const { configManager, majority } = this.#modules;
+    const { configManager } = this.#modules;
     // Throws if this node knows none of the current members, because it must not proceed alone.
     configManager.checkPeerList();
-    if (configManager.current.voters !== undefined) return majority.change(requested, deadline);
+    if (configManager.current.voters !== undefined)
+      return this.#applyByMajority(requested, deadline);
     // The rest is the protocol for a cluster without voters: read from all members, then write to all.
     const change = this.#withVoters(requested);
     // The previous change may have made another member the sequencer.
@@ -197,6 +201,22 @@ export class ConfigChanges {
     );
     throwIfFailed(confirmed, "change-unknown");
     return next;
+  }
+
+  /** A lower W can take a second version. It follows at once, because the caller may need that W for its next write. */
+  async #applyByMajority(change: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
+    const { majority } = this.#modules;
+    await this.check?.(change);
+    const changed = await majority.change(change, deadline);
+    const bucket = change.kind === "put" ? changed.buckets.get(change.name) : undefined;
+    if (change.kind !== "put" || bucket === undefined || !awaitsLowerW(bucket)) return changed;
+    try {
+      await majority.change({ kind: "switch-quorums", name: change.name }, deadline);
+    } catch (error) {
+      // The requested change is made, and `QuorumRepair` repeats this step.
+      if (!(error instanceof KvError)) throw error;
+    }
+    return changed;
   }
 
   /**

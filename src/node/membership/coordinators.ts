@@ -37,6 +37,8 @@ interface LeaseHolder {
 interface KnownOperations {
   /** The oldest epoch (version of the partition layout) that they use; 0 if it is unknown. */
   readonly oldestEpoch: number;
+  /** The same for the version of the configuration. */
+  readonly oldestVersion: number;
   /**
    * When they have ended, even if the node is never heard again. It is a time of `awakeNow`, the monotonic clock
    * without suspends, which a step of the wall clock cannot advance.
@@ -190,13 +192,13 @@ export class Coordinators {
     const previousLeaseGrantedAt =
       version >= this.#modules.clusterConfig().version ? undefined : known?.previousLeaseGrantedAt;
     this.#leaseHolders.set(from, { version, lastHeartbeatAt: now, previousLeaseGrantedAt });
-    this.#recordOperations(from, oldestEpoch);
+    this.#recordOperations(from, oldestEpoch, heartbeat.oldestVersion);
     return true;
   }
 
-  #recordOperations(from: NodeId, oldestEpoch: number): void {
+  #recordOperations(from: NodeId, oldestEpoch: number, oldestVersion = 0): void {
     const endBy = awakeNow(this.#modules.clock) + this.#operationsEndWithinMs;
-    this.#operations.set(from, { oldestEpoch, endBy });
+    this.#operations.set(from, { oldestEpoch, oldestVersion, endBy });
     this.#sweepTimer ??= this.#modules.clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
   }
 
@@ -229,6 +231,14 @@ export class Coordinators {
   /** Some coordinator-only node may still hold a lease on an earlier configuration that this node confirmed. */
   get areLagging(): boolean {
     return this.previousLeaseAgeMs < LEASE_EXPIRY_MS;
+  }
+
+  /** The oldest configuration version that the operations of coordinator-only nodes may still use; else Infinity. */
+  get oldestVersion(): number {
+    if (this.#mayHaveUnknownOperations) return 0;
+    const now = awakeNow(this.#modules.clock);
+    const running = [...this.#operations.values()].filter(({ endBy }) => now < endBy);
+    return Math.min(...running.map(({ oldestVersion }) => oldestVersion));
   }
 
   /** The layouts that the operations of coordinator-only nodes may still use. */

@@ -20,16 +20,12 @@ import type { MirrorAction } from "../../core/mirror/status.ts";
 import { enterPhase } from "../../core/mirror/transitions.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { MirrorModules } from "./modules.ts";
+import { SIBLINGS_REPLICAS_MAX } from "../../core/version/siblings/successor.ts";
 
 /** The default limit on the tombstones that a member keeps for the peer. Beyond it, the site gives up (detaches). */
 const RETAINED_BYTES_MAX = 1024 ** 3;
 const PEER_URLS_MAX = 16;
 const URL_LENGTH_MAX = 300;
-/**
- * The limit on N of both sites together, for a two-way `siblings` bucket. Every replica can add siblings to a key, and
- * the merged record must still fit into one message between nodes.
- */
-const SIBLINGS_REPLICAS_MAX = 7;
 /** How long a site may take, after its peer's address has changed, to poll the new one and report the result. */
 const PEER_POLL_MS_MAX = 2_000;
 

@@ -39,10 +39,8 @@ export function readFromOthers(query: RepairReadRequest): Promise<RepairRead | u
   if (clusterConfig.removed.has(bucket)) return Promise.resolve({ record: undefined });
   const properties = clusterConfig.buckets.get(bucket);
   if (properties === undefined) return Promise.resolve(undefined);
-  const { list, n, w, extra } = clusterConfig.layout.replicaSet(
-    partitionOfRecordKey(key),
-    properties,
-  );
+  const set = clusterConfig.layout.replicaSet(partitionOfRecordKey(key), properties);
+  const { list, n, extra, storedW: w = set.w } = set;
   const others: readonly NodeId[] = list.filter((node) => node !== replicas.self);
   // During a rebalance the list is longer than N. Each extra replica requires one more response, so that the responses
   // include as many of the previous replicas as before.

@@ -20,10 +20,10 @@ interface EpochDrainOptions {
 interface EpochDrainModules extends ClusterModules {
   /** Whether the current cluster configuration is in effect on all nodes. */
   readonly checkInEffect: () => boolean;
-  readonly coordinators: Pick<Coordinators, "drainReports">;
+  readonly coordinators: Pick<Coordinators, "drainReports" | "oldestVersion">;
   /** The peer's latest heartbeat response; undefined while the peer is unresponsive. */
   readonly responseOf: (peer: NodeId) => DrainState | undefined;
-  readonly running: Pick<RunningOperations, "oldestEpoch">;
+  readonly running: Pick<RunningOperations, "oldestEpoch" | "oldestVersion">;
 }
 
 /**
@@ -62,6 +62,12 @@ export class EpochDrain {
       (oldest, other) => (other.oldestEpoch < oldest.oldestEpoch ? other : oldest),
       { oldestEpoch: running.oldestEpoch, cause: "requests" },
     );
+  }
+
+  /** The oldest configuration version that those nodes still use. The repair after a change of W waits for it. */
+  get oldestVersion(): number {
+    const { coordinators, running } = this.#modules;
+    return Math.min(running.oldestVersion, coordinators.oldestVersion);
   }
 
   /**

@@ -218,6 +218,13 @@ function sizesOf(
   reported: ReportedVersion | undefined,
 ): Pick<Operation, "r" | "w"> {
   const { needed } = reported ?? {};
+  if (scenario.switchesQuorums === true) {
+    // Every read must find every acknowledged write, whichever quorums the nodes report. So a write counts as stored on
+    // all replicas. A read's own R decides only whether it must be monotonic, and is unknown while N changes.
+    const { n, changesN } = scenario;
+    if (kind === "get") return { r: changesN === true ? 1 : (needed ?? 1), w: n };
+    return { r: weakestR({ n, r: 1, w: n }), w: n };
+  }
   if (kind === "get") return { r: needed ?? r, w };
   const sizes = { n: scenario.n, r, w: needed ?? w };
   return { r: changesQuorums(scenario) ? weakestR(sizes) : r, w: sizes.w };
@@ -266,7 +273,8 @@ async function perform(
   }: { plan: Plan; operations: KeyOperations; session: string | undefined; sentAfter: number },
 ): Promise<ReportedVersion> {
   const isRegister = isStrong(scenario);
-  const isSized = !isRegister && plan.sizedByBucket !== true && scenario.changesN !== true;
+  const isByBucket = plan.sizedByBucket === true || scenario.switchesQuorums === true;
+  const isSized = !isRegister && !isByBucket && scenario.changesN !== true;
   const target = {
     bucket: DEFAULT_BUCKET,
     key: parseKey(utf8(plan.key)),
@@ -275,7 +283,7 @@ async function perform(
   };
   if (plan.kind === "get") {
     const read = await operations.read({ ...target, r: isSized ? plan.r : undefined });
-    const needed = plan.sizedByBucket === true ? read.quorum.needed : undefined;
+    const needed = isByBucket ? read.quorum.needed : undefined;
     const { context, siblings } = read;
     if (read.expired) sometimes.note("a read found an expired version");
     if (context !== undefined) {
@@ -321,7 +329,7 @@ async function perform(
     expired: false,
     context,
     session: result.session,
-    needed: plan.sizedByBucket === true ? result.quorum.needed : undefined,
+    needed: isByBucket ? result.quorum.needed : undefined,
   };
 }
 

@@ -136,7 +136,7 @@ export class Collections {
       : this.#scenario.workload === "set"
         ? elementsIn(values)
         : sumOf(values);
-    const { n, r } = this.#scenario;
+    const { n, r } = this.#sizes;
     this.operations.push({
       client: client.number,
       key: name,
@@ -159,7 +159,7 @@ export class Collections {
       added,
     }: { name: string; call: number; outcome: Operation["outcome"]; added: string | number },
   ): void {
-    const { n, r, w } = this.#scenario;
+    const { n, r, w } = this.#sizes;
     this.operations.push({
       client: client.number,
       key: name,
@@ -170,6 +170,12 @@ export class Collections {
       value: added,
       sizes: { n, r, w },
     });
+  }
+
+  /** While R and W change, every read must find every acknowledged element, but may use R=1. */
+  get #sizes(): Pick<Scenario, "n" | "r" | "w"> {
+    const { n, switchesQuorums } = this.#scenario;
+    return switchesQuorums === true ? { n, r: 1, w: n } : this.#scenario;
   }
 
   #plan({ rng }: Client, kind: "get" | "put", key: string): Plan {

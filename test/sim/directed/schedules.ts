@@ -18,6 +18,7 @@ import { TRANSACTION_COMMITS } from "./transactions/commits.ts";
 import { TRANSACTION_READS } from "./transactions/reads.ts";
 import { TRANSACTION_RETRIES } from "./transactions/retries.ts";
 import type { Schedule } from "./schedule.ts";
+import { QUORUM_CHANGES } from "./buckets/quorum-changes.ts";
 
 export const SCHEDULES: readonly Schedule[] = [
   ...REPAIR,
@@ -29,6 +30,7 @@ export const SCHEDULES: readonly Schedule[] = [
   ...LAYOUTS,
   ...CONFIG_CHANGES,
   ...REUSED_NAMES,
+  ...QUORUM_CHANGES,
   ...PLANS,
   ...DRAINS,
   ...LOST_DIRECTORIES,

@@ -11,7 +11,13 @@ import type { BucketChange } from "../../../src/core/layout/bucket-change.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { CHANGE_MS_MAX } from "../../../src/node/cluster-config/config-changes.ts";
 import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
-import { changesQuorums, mayHaveDefaultTtl, losesDisks, pickOf } from "../scenario/scenario.ts";
+import {
+  changesQuorums,
+  mayHaveDefaultTtl,
+  mayLoseCopies,
+  losesDisks,
+  pickOf,
+} from "../scenario/scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
 
@@ -47,8 +53,8 @@ interface ChangeResult extends Pick<RequestedChange, "outcome" | "clusterConfig"
 const UNKNOWN_RESULT: ChangeResult = { outcome: "unknown", clusterConfig: undefined };
 
 /**
- * An operator who keeps changing buckets during faults. At any moment, the R of the bucket in use
- * satisfies R + W > N for every W that an earlier write may have used.
+ * An operator who keeps changing buckets during faults. Without `switchesQuorums`, the R of the
+ * bucket in use always satisfies R + W > N for every W that an earlier write may have used.
  */
 export class BucketOwner {
   readonly requestedChanges: RequestedChange[] = [];
@@ -60,6 +66,7 @@ export class BucketOwner {
   #leastW: number;
   /** Changes to the bucket in use that may still take effect, because their outcome is unknown. */
   readonly #doubts: { readonly properties: Properties; readonly until: number }[] = [];
+  #hasSwitched = false;
   #over = false;
   #working: Promise<void> = Promise.resolve();
 
@@ -92,10 +99,24 @@ export class BucketOwner {
     liveness.violation("", [], () => `A bucket change fails although no fault is active: ${code}.`);
   }
 
+  /** Once all members are up and intact, a change of R and W must complete by itself. */
+  async untilSwitched(): Promise<void> {
+    const { scenario, sometimes, time } = this.#world;
+    if (scenario.changesBuckets !== true) return;
+    if (this.#hasSwitched) sometimes.note("runs that change R and W in one step");
+    const isSwitched = ({ clusterConfig }: SupervisedMachine): boolean =>
+      [...(clusterConfig?.buckets.values() ?? [])].every((it) => it.transition === undefined);
+    await time.runUntil(() => this.#world.now.members.every(isSwitched), { withinMs: LAST_MS_MAX });
+  }
+
   async #work(): Promise<void> {
     for (;;) {
       await this.#world.pause(CHANGE_EVERY_MS * this.#rng.fraction());
       if (this.#over) return;
+      if (this.#world.scenario.switchesQuorums === true) {
+        await this.#make(inUse(this.#drawQuorums()), this.#world.machines);
+        await this.#world.pause(CHANGE_EVERY_MS * this.#rng.fraction());
+      }
       const isInUse = this.#rng.fraction() < IN_USE_SHARE;
       const change = isInUse ? inUse(this.#drawProperties()) : this.#drawOther();
       await this.#make(change, this.#world.machines);
@@ -154,6 +175,9 @@ export class BucketOwner {
   }
 
   #recordResult(properties: Properties, { outcome, clusterConfig }: ChangeResult): void {
+    const { transition } = clusterConfig?.buckets.get(DEFAULT_BUCKET) ?? {};
+    if (transition !== undefined && properties.r !== undefined && properties.w !== undefined)
+      this.#hasSwitched = true;
     this.#r = clusterConfig?.buckets.get(DEFAULT_BUCKET)?.r ?? this.#r;
     if (outcome !== "not-applied") this.#leastW = Math.min(this.#leastW, properties.w ?? Infinity);
     if (outcome !== "unknown") return;
@@ -175,8 +199,20 @@ export class BucketOwner {
     if (scenario.changesReadRepair === true) {
       choices.push({ readRepair: this.#any(["blocking", "background"]) });
     }
-    if (changesQuorums(scenario)) choices.push({ r: this.#drawR() }, { w: this.#drawW() });
+    if (changesQuorums(scenario) && scenario.switchesQuorums !== true)
+      choices.push({ r: this.#drawR() }, { w: this.#drawW() });
     return this.#any(choices);
+  }
+
+  /** Another W, with the lowest R that overlaps it. */
+  #drawQuorums(): Properties {
+    const { now, scenario } = this.#world;
+    const { n, w: current } = now.clusterConfig.buckets.get(DEFAULT_BUCKET) ?? scenario;
+    const least = mayLoseCopies(scenario) ? Math.min(n, scenario.w) : 1;
+    const drawn = least + this.#rng.below(Math.max(1, n - least));
+    const w = Math.min(n, drawn < current ? drawn : drawn + 1);
+    // If N changes before the request arrives, the request changes it back, so that R and W still overlap.
+    return { r: n + 1 - w, w, ...(scenario.changesN === true && { n }) };
   }
 
   /** Clients that set their own R assume at least this R when they write. */

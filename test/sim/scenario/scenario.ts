@@ -76,6 +76,8 @@ export interface Scenario {
   readonly changesN?: boolean | undefined;
   /** An operator keeps changing buckets, including the one that clients use. */
   readonly changesBuckets?: boolean | undefined;
+  /** The operator jumps between any R and W with R + W > N, and all clients leave both to the bucket. */
+  readonly switchesQuorums?: boolean | undefined;
   /** Changes include `readRepair`, so a read may show an unacknowledged write, and a later one the state before it. */
   readonly changesReadRepair?: boolean | undefined;
   readonly n: number;
@@ -180,6 +182,8 @@ const MEMBERS_SHARE = 1 / 8;
 /** Share of the runs that change members. */
 const CHANGES_N_SHARE = 1 / 3;
 const BUCKETS_SHARE = 1 / 4;
+/** Of the runs that change an `lww` or `siblings` bucket. */
+const QUORUM_SWITCHES_SHARE = 3 / 4;
 /** Share of the runs on lww buckets. */
 const READ_REPAIR_SHARE = 1 / 4;
 /** Share of the upgrade runs. Joining nodes also run either release. */
@@ -216,7 +220,12 @@ export function isStrong({ strong }: Scenario): boolean {
  * find it only if R ≥ W.
  */
 export function mayLoseReads(scenario: Scenario): boolean {
-  return scenario.r < scenario.w && losesDisks(scenario);
+  return (scenario.r < scenario.w || scenario.switchesQuorums === true) && losesDisks(scenario);
+}
+
+/** Whether disks may be lost, or members removed as dead. Both rely on the scenario's W. */
+export function mayLoseCopies(scenario: Scenario): boolean {
+  return losesDisks(scenario) || scenario.joiners !== undefined;
 }
 
 export function losesDisks({ faults }: Scenario): boolean {
@@ -249,6 +258,28 @@ export function generateScenario(
   rng: SeededRng,
   wanted: ScenarioConstraints = {},
 ): Scenario {
+  if (wanted.workload === "quorums") {
+    const mode = wanted.mode ?? pickOf<Mode>(rng.fork("quorums"), ["lww", "siblings"]);
+    const scenario = { ...generateWithWorkload(seed, rng, { mode }), operations: 300 };
+    return withQuorumSwitches(withBuckets(scenario, rng.fork("read repair")));
+  }
+  const scenario = generateAny(seed, rng, wanted);
+  const isEligible = wanted.workload === undefined && scenario.changesBuckets === true;
+  return isEligible && rng.fork("quorums").fraction() < QUORUM_SWITCHES_SHARE
+    ? withQuorumSwitches(scenario)
+    : scenario;
+}
+
+/** A strong bucket has no R and W to choose, and the previous release does not change them safely. */
+function withQuorumSwitches(scenario: Scenario): Scenario {
+  if ((scenario.strong ?? scenario.upgrade) !== undefined) return scenario;
+  // Where copies can be lost, W never goes below its first value, so that must leave room above it.
+  const quorum = majority(scenario.n);
+  const sizes = mayLoseCopies(scenario) && scenario.w > quorum && { r: quorum, w: quorum };
+  return { ...scenario, ...sizes, switchesQuorums: true, weakShare: 0 };
+}
+
+function generateAny(seed: string, rng: SeededRng, wanted: ScenarioConstraints): Scenario {
   if (wanted.workload === "rests")
     return withIdlePeriods(generateWithWorkload(seed, rng, { mode: wanted.mode }));
   if (wanted.workload === "increment" || wanted.workload === "lock") {

@@ -25,6 +25,7 @@ export type WorkloadKind = (typeof WORKLOAD_KINDS)[number];
  * - members: any workload, while nodes join and leave.
  * - buckets: any workload, while buckets change.
  * - lone-faults: a register, while faults affect one node at a time.
+ * - quorums: any workload, while R and W change together.
  * - ranges: as members, with range reads in a bucket with partition keys.
  * - rests: any workload, with pauses long enough for nodes to enter idle mode.
  * - retries: a register with hot keys, whose clients retry during long pauses and after lost responses.
@@ -43,6 +44,7 @@ const WANTED_KINDS = [
   "members",
   "buckets",
   "lone-faults",
+  "quorums",
   "ranges",
   "rests",
   "retries",

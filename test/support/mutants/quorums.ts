@@ -19,6 +19,27 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     find: "return Math.max(r, n + 1 - Math.min(r, w));",
     replace: "return 1;",
   },
+  "quorums-switch-at-once": {
+    breaks: "a new R and W apply at once, so a lower R misses the writes of the old W",
+    seeds: 50,
+    workload: "quorums",
+    checkers: ["regular"],
+    file: "src/core/buckets/quorum-transition",
+    find: "if (safeW === w && from.storedW >= w)",
+    replace: "if (true)",
+  },
+  "quorum-repair-skips-keys": {
+    breaks: "the repair for a higher W overlooks a key that one replica lacks",
+    file: "src/node/repair/quorum-repair",
+    find: "alike.length === n",
+    replace: "alike.length === values.length",
+  },
+  "quorum-repair-skips-drain": {
+    breaks: "the repair for a higher W ends before a write with the old W does",
+    file: "src/node/repair/quorum-repair",
+    find: "report.oldestVersion < since",
+    replace: "false",
+  },
   "hedge-counts-one-node-twice": {
     breaks: "a hedged request goes to the unresponsive replica again, which then counts twice",
     checkers: ["regular", "monotonic-reads"],

@@ -14,7 +14,7 @@ import { PLAN_CONTINUES, sentChange, withConsequence } from "../../interrupted-c
 import { openClient } from "../../open-client.ts";
 import { printPlan } from "../../plan/show.ts";
 import { explicitTimeout } from "../../settings/apply.ts";
-import type { GlobalFlags } from "../../settings/global-flags.ts";
+import { endpointsOf, type GlobalFlags } from "../../settings/global-flags.ts";
 import { addTimeout, CHANGE_MS_MAX, flagParser } from "../../key-options.ts";
 import type { Output } from "../../output/output.ts";
 import type { KvCommand } from "../../kv-command.ts";
@@ -23,6 +23,9 @@ import { waitForPlan, makePlan, warnOfLowerN, type PlanContext } from "../../pla
 import { addBucketRestore } from "./bucket-restore.ts";
 import { usageCaveats, usageCells } from "../../../health/usage-text.ts";
 import { quotaColumn, USAGE_HEAD, usageIfAvailable } from "../../status/usage.ts";
+import { quorumChangeNotes } from "../../../health/plans/quorum-changes.ts";
+import { newestOf } from "../../../health/progress.ts";
+import { queryProgress } from "../../status/wait-for-rebalance.ts";
 
 type Name = keyof typeof PROPERTIES;
 const NAMES = Object.keys(PROPERTIES) as readonly Name[];
@@ -115,6 +118,8 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell): void {
     const until = isResizing ? `; it keeps n=${bucket.n} until n=${properties.n} is reached` : "";
     await output.note(`the cluster has the bucket '${name}'${until}`);
     await show(output, bucket);
+    if (!isNew && (properties.r ?? properties.w) !== undefined)
+      await noteQuorumChanges(client, { flags, output, shell }, name);
     if (isResizing) {
       const begun = await client.admin.plan(options).catch((error: unknown) => {
         throw withConsequence(error, PLAN_CONTINUES);
@@ -155,6 +160,7 @@ function addList(group: KvCommand, shell: Shell): void {
       );
       for (const caveat of usageCaveats(usage)) await output.note(caveat);
     });
+    await noteQuorumChanges(client, { flags, output, shell });
     return EXIT.ok;
   });
 }
@@ -173,6 +179,7 @@ function addShow(group: KvCommand, shell: Shell): void {
     await using client = await openClient(flags);
     const options = { timeoutMs: flags.timeout, signal: shell.signal };
     await show(output, await client.admin.bucket(name, options));
+    await noteQuorumChanges(client, { flags, output, shell }, name);
     const usage = output.forPrograms ? undefined : await usageIfAvailable(client, options);
     if (usage === undefined) return EXIT.ok;
     await output.data("\n");
@@ -214,6 +221,18 @@ function addRemove(group: KvCommand, shell: Shell): void {
     await output.note(`the cluster has removed the bucket '${name}'`);
     return EXIT.ok;
   });
+}
+
+/** Reports the changes of R and W that are in progress: of the bucket `only`, or else of all. */
+async function noteQuorumChanges(
+  client: KvClient,
+  { flags, output, shell }: PlanContext,
+  only?: string,
+): Promise<void> {
+  if (output.forPrograms) return;
+  const statuses = await queryProgress(client, endpointsOf(flags), shell.signal);
+  for (const [name, note] of quorumChangeNotes(statuses, newestOf(statuses)))
+    if (name === (only ?? name)) await output.note(note);
 }
 
 /** Converts the flags to their JSON types. The nodes validate the values. */
@@ -265,6 +284,7 @@ const CREATE_EXAMPLES = [
 ];
 const SET_EXAMPLES = [
   "kv bucket set sessions --ttl-seconds 7200",
+  "kv bucket set carts --r 1 --w 3            # switches once that is safe",
   "kv bucket set logs --quota-bytes 10GB",
   "kv bucket set carts --n 5 --dry-run        # shows what that moves",
   "kv bucket set sessions --ttl-seconds none  # what is written from now on does not expire",

@@ -28,12 +28,15 @@ const VERSIONS_MAX = 1_024;
  * version, so a key reaches the limit only if it is written after each of this many crashes while tombstone GC stalls.
  */
 export const ACTORS_MAX = 16_384;
-/** How many replicas the limit below allows for. Each may fill `SIBLINGS_BYTES_MAX` without seeing the others. */
-const REPLICAS_MAX = 7;
+/**
+ * The limit on N of a `siblings` bucket, at both sites of a two-way mirror together. Every replica can add siblings to
+ * a key, and the merged record must still fit into one message between nodes.
+ */
+export const SIBLINGS_REPLICAS_MAX = 7;
 /**
  * Limit on the merged size of siblings that replicas created during a network partition; it must fit into one message.
  */
-export const MERGED_SIBLINGS_BYTES_MAX = REPLICAS_MAX * SIBLINGS_BYTES_MAX;
+export const MERGED_SIBLINGS_BYTES_MAX = SIBLINGS_REPLICAS_MAX * SIBLINGS_BYTES_MAX;
 
 /**
  * The key's highest timestamp from any source. A new version's timestamp must be above it.

@@ -254,3 +254,12 @@ describe("adding a mirror", () => {
     }
   });
 });
+
+test("N of a two-way siblings bucket can be raised only up to 7 replicas at both sites together", async () => {
+  const sites = await TwoSites.open({ bucket: { mode: "siblings" }, a: { nodes: 5 } });
+  await sites.mirror({ twoWay: true });
+  const raise = (n: number): Promise<unknown> =>
+    sites.a.node(1).change({ kind: "put", name: DEFAULT_BUCKET, properties: { n }, expect: "any" });
+  expect((await sites.a.errorOf(raise(5))).message).toContain("has 3 at the other site");
+  await sites.a.run(raise(4));
+});

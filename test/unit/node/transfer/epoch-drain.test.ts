@@ -220,9 +220,9 @@ test("a forward clock jump does not shorten a rebalance's wait for an unresponsi
       checkInEffect: () => true,
       clock: suspendAwareClock(machine),
       clusterConfig: () => config,
-      coordinators: { drainReports: [] },
+      coordinators: { drainReports: [], oldestVersion: Infinity },
       responseOf: () => undefined,
-      running: { oldestEpoch: config.layout.epoch.number },
+      running: { oldestEpoch: config.layout.epoch.number, oldestVersion: 1 },
       telemetry: new RecordingTelemetry(),
     },
   );

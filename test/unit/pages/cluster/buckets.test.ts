@@ -55,7 +55,7 @@ describe("the bucket form", () => {
     const reported = { ...carts, documentVersion: 7 };
     expect(outcomeOf({ n: 5 }, 5, reported)).toMatchObject({ n: 5, r: 3, w: 3, changes: "on" });
     expect(outcomeOf({ r: 1 }, 5, reported)).toMatchObject({ n: 3, r: 1, w: 2 });
-    expect(outcomeOf({ n: 5, r: 1 }, 5, reported)).toContain("r can become 2 to 4");
+    expect(outcomeOf({ n: 5, r: 6 }, 5, reported)).toContain("r can become 1 to 5");
   });
 });
 

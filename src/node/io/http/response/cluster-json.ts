@@ -12,6 +12,7 @@ import type { MirrorStatus } from "../../../../core/mirror/status.ts";
 import { planInProgress } from "../../../../core/plans/requested-changes.ts";
 import { FORMAT_RELEASE } from "../../../../core/releases/features.ts";
 import type { NodeView, SalvageLoss } from "../../../../ports/node-view.ts";
+import type { QuorumRepairStatus } from "../../../../core/buckets/quorum-transition.ts";
 
 // Formats this node's view of the cluster for `GET /v1/cluster` and `GET /v1/nodes`. The field names are public API,
 // described in docs/openapi.yaml.
@@ -21,6 +22,7 @@ export interface ClusterJson {
   readonly salvageLoss?: SalvageLoss | undefined;
   readonly credentials?: CredentialStatus | undefined;
   readonly mirrors?: readonly MirrorStatus[] | undefined;
+  readonly quorumRepairs?: readonly QuorumRepairStatus[] | undefined;
 }
 
 /**
@@ -79,6 +81,7 @@ export function clusterJson(view: NodeView): ClusterJson {
     members: membersJson(view),
     coordinators: view.coordinators,
     mirrors: view.mirrors,
+    quorumRepairs: view.quorumRepairs,
   };
 }
 
@@ -104,8 +107,10 @@ function membersJson(view: NodeView): object[] {
 /** Removes what the user may not see, and the field `mirrors` if none is left. */
 export function statusVisibleTo(
   user: User,
-  { mirrors = [], salvageLoss: loss, ...rest }: ClusterJson,
+  { mirrors = [], salvageLoss: loss, quorumRepairs = [], ...others }: ClusterJson,
 ): ClusterJson {
+  const repairs = quorumRepairs.filter(({ bucket }) => mayUse(user, bucket as BucketName));
+  const rest = repairs.length === 0 ? others : { ...others, quorumRepairs: repairs };
   const visible = mirrors.filter(({ bucket }) => mayUse(user, bucket as BucketName));
   const salvageLoss = loss && {
     refusedBuckets: loss.refusedBuckets.filter((name) => mayUse(user, name)),

@@ -14,6 +14,7 @@ import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import type { KeyTarget } from "../request/target.ts";
 import type { RouteModules } from "./route.ts";
+import { quorumsInUse } from "../../../../core/buckets/quorum-transition.ts";
 
 export function isExplainRequest({ query }: KeyTarget): boolean {
   return (
@@ -53,7 +54,8 @@ function placementJson(
   { partition, epoch, properties, preferenceList }: Placement,
   view: NodeView,
 ) {
-  const { mode, n, r, w, readRepair, partitionSegments } = properties;
+  const { mode, n, readRepair, partitionSegments } = properties;
+  const { r, w } = quorumsInUse(properties);
   return {
     node: view.id,
     partition,

@@ -6,13 +6,14 @@ import {
   type PropertyName,
 } from "../../../../core/buckets/bucket-properties.ts";
 import { go, linkTo } from "../../navigation/place.ts";
-import { newest } from "../known.ts";
+import { newest, statuses } from "../known.ts";
 import { ReadOnlyMark } from "../../node/read-only-mark.tsx";
 import { isOperator } from "../../node/user.ts";
 import { BucketForm } from "./form.tsx";
 import { guaranteesOf } from "./guarantees.ts";
 import { Dialog } from "../../../parts/dialog.tsx";
 import { removeBucket } from "./bucket-list.ts";
+import { quorumChangeNotes } from "../../../../health/plans/quorum-changes.ts";
 
 /** One bucket with its main guarantees. When expanded, it also shows the other guarantees and all properties. */
 export function BucketItem({
@@ -27,6 +28,7 @@ export function BucketItem({
   const { mode, n, name, r, w } = bucket;
   const { main } = guaranteesOf(bucket);
   const next = newest.value?.buckets.find((one) => one.name === name)?.next?.n;
+  const change = quorumChangeNotes(statuses.value, newest.value).get(name);
   const sizes = mode === "strong" ? `N=${n}` : `N=${n} R=${r} W=${w}`;
   return (
     <li class={isOpen ? "unfolded" : ""}>
@@ -46,6 +48,7 @@ export function BucketItem({
         </span>
       </button>
       <p>{main.join(" ")}</p>
+      {change !== undefined && <p class="small soft">The {change}.</p>}
       {isOpen && <Details bucket={bucket} />}
     </li>
   );

@@ -60,9 +60,9 @@ function risksOf(
     version,
     layout,
     buckets: new Map(
-      buckets.map(({ n, name, next, r, w }) => [
+      buckets.map(({ n, name, next, r, w, transition }) => [
         parseBucketName(name),
-        { ...newBucket({ n, r, w }, layout.members.length), next },
+        { ...newBucket({ n, r, w }, layout.members.length), next, transition },
       ]),
     ),
     removed: new Set<never>(),

@@ -1,0 +1,86 @@
+import type { BucketProperties } from "./bucket.ts";
+
+// A bucket's `r` and `w` are what the operator asked for. Until those are safe, its `transition` has the quorums that
+// requests use instead. See docs/design/002-buckets.md.
+//
+// Invariant: if R + W > N both before and after a change, every read overlaps every acknowledged write. With N=3, a
+// direct switch would break that in two ways:
+//
+// - From R=2 W=2 to R=1 W=3, a read of one replica could miss an earlier write. So R stays 2 until `QuorumRepair` has
+//   brought those writes to all three.
+// - From R=1 W=3 to R=2 W=2, a node that still reads one replica could miss a new write. So W stays 3 for one version
+//   of the configuration: nodes that hold a lease are at most one version apart.
+
+export interface Quorums {
+  readonly r: number;
+  readonly w: number;
+  /** How many replicas are sure to store each acknowledged write. After W was raised, it is still the old W. */
+  readonly storedW: number;
+}
+
+export interface QuorumTransition extends Quorums {
+  /** The configuration version since which writes have used this `w`. A repair that began earlier proves nothing. */
+  readonly since: number;
+}
+
+/** The progress of the repair that ends a transition. */
+export interface QuorumRepairStatus {
+  readonly bucket: string;
+  readonly partitionsLeft: number;
+  /** What holds the repair up, as a clause. */
+  readonly blocker?: string | undefined;
+}
+
+type Sizes = Pick<BucketProperties, "n" | "r" | "w"> & {
+  readonly transition?: QuorumTransition | undefined;
+};
+
+export function quorumsInUse({ r, w, transition }: Sizes): Quorums {
+  return transition ?? { r, w, storedW: w };
+}
+
+/**
+ * The quorums of configuration `version`, on the way from those in use to the wanted ones. Neither exceeds both its old
+ * and its new size. A change back needs no repair, so it is a way out while a member is down.
+ *
+ * @returns undefined if the wanted ones are safe
+ */
+export function transitionTo(
+  { n, r, w }: Sizes,
+  from: Quorums & { readonly since?: number },
+  version: number,
+): QuorumTransition | undefined {
+  const mustOverlap = r + w > n;
+  const safeR = mustOverlap ? Math.max(r, Math.min(from.r, n + 1 - from.storedW)) : r;
+  const safeW = mustOverlap ? Math.max(w, Math.min(from.w, n + 1 - from.r)) : w;
+  if (safeW === w && from.storedW >= w) return undefined;
+  const since = safeW === from.w ? (from.since ?? version) : version;
+  return { r: safeR, w: safeW, storedW: Math.min(from.storedW, safeW), since };
+}
+
+/**
+ * The transition that is left when a rebalance has changed N. Each replica that has copied its partition has every
+ * acknowledged write: the additional ones of a higher N, and all those of a lower N.
+ */
+export function transitionAfterResize(
+  before: Sizes,
+  after: Sizes,
+  version: number,
+): QuorumTransition | undefined {
+  if (after.n < before.n) return undefined;
+  const { r, storedW } = quorumsInUse(before);
+  return transitionTo(after, { r, w: after.w, storedW: storedW + after.n - before.n }, version);
+}
+
+/** Whether a lower W waits only for the next version of the configuration. */
+export function awaitsLowerW({ w, transition }: Sizes): boolean {
+  return transition !== undefined && transition.w > w;
+}
+
+/** A request's own R. If it overlaps the W in use, as that of a backup does, it must find the earlier writes too. */
+export function coveringR(
+  r: number,
+  { n, w, storedW = w }: { readonly n: number; readonly w: number; readonly storedW?: number },
+): number {
+  return r + w > n ? Math.max(r, n + 1 - storedW) : r;
+}
