@@ -2,7 +2,6 @@ import { RecordWriter } from "../coordinator/mirror/record-writer.ts";
 import type { BucketName } from "../core/ids.ts";
 import type { Mirror } from "../core/mirror/mirror.ts";
 import { highest } from "../core/mirror/transitions.ts";
-import type { Mirrors } from "../ports/mirrors.ts";
 import type { BaseNodeParts } from "./base-node.ts";
 import type { Maintenance, MaintenanceOptions } from "./maintenance.ts";
 import { LocalSite } from "./mirror/local-site.ts";
@@ -83,7 +82,7 @@ export function mirrorModulesOf(
  */
 export class Mirroring {
   readonly member: MirrorMember;
-  readonly service: Mirrors;
+  readonly service: MirrorService;
   readonly #options: MaintenanceOptions;
   readonly #parts: MemberParts;
   readonly #modules: MirrorWorkerModules;

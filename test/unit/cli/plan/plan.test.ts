@@ -62,7 +62,9 @@ describe("kv plan make", () => {
     await using cluster = await openApiWithVoters(FIVE_MEMBERS);
     const argv = ["plan", "make", "--rm", "n5", "--dry-run", "-e", cluster.url];
     const { exitCode, stdout, stderr } = await kv([...argv, "-o", "json"]);
-    expect([exitCode, stderr, cluster.submitted]).toEqual([0, "kv: nothing was changed\n", []]);
+    expect([exitCode, cluster.submitted]).toEqual([0, []]);
+    // This node reaches no other member.
+    expect(stderr).toMatch(/^kv: this change would be refused.*\nkv: nothing was changed\n$/);
     expect(JSON.parse(stdout.toString())).toMatchObject({ plan: { leave: ["n5"] } });
     const rows = lines(await kv([...argv, "-o", "jsonl"]));
     // One row per member. `next` is its number of partitions after the rebalance, and `nextN` the N after it.
