@@ -53,9 +53,13 @@ interface Client {
 const FIXED = ["bucket", "contentType", "contentEncoding", "values"] as const;
 type InBucket<Options> = Omit<Options, (typeof FIXED)[number]>;
 
+const CALLBACKS = ["merge", "onInvalid"] as const;
+
 export interface JsonBucketOptions<T> {
   /** Combines two or more siblings, in no particular order. Without it, reading a key that has siblings throws. */
   readonly merge?: ((siblings: readonly T[]) => T) | undefined;
+  /** With it, listings, `watch` and `changes` skip a value that is not JSON or would be rounded, and report it here. */
+  readonly onInvalid?: ((error: TypeError, key: Key) => void) | undefined;
 }
 
 export interface JsonEntry<T> {
@@ -92,17 +96,20 @@ export interface JsonChange<T> extends ChangeEvent {
 export class JsonBucket<T = unknown> {
   readonly name: string;
   readonly #merge: JsonBucketOptions<T>["merge"];
+  readonly #onInvalid: JsonBucketOptions<T>["onInvalid"];
   readonly #client: Client;
   readonly #failures: Failures;
 
   constructor(name: string, options: JsonBucketOptions<T>, client: Client, failures: Failures) {
     checkWord("a bucket's name", name);
-    checkNames(options, ["merge"]);
-    if (options.merge !== undefined && typeof options.merge !== "function") {
-      throw new TypeError(`the option merge takes a function, not ${shown(options.merge)}`);
+    checkNames(options, CALLBACKS);
+    for (const option of CALLBACKS) {
+      if (options[option] === undefined || typeof options[option] === "function") continue;
+      throw new TypeError(`the option ${option} takes a function, not ${shown(options[option])}`);
     }
     this.name = parseBucketName(name);
     this.#merge = options.merge;
+    this.#onInvalid = options.onInvalid;
     this.#client = client;
     this.#failures = failures;
   }
@@ -191,7 +198,9 @@ export class JsonBucket<T = unknown> {
   /** Returns one page of entries, starting at `cursor`. A short or empty page is not necessarily the last. */
   async listPage(options: InBucket<ListEntriesOptions> = {}): Promise<JsonPage<T>> {
     const page = await this.#client.listPage({ ...this.#scoped(options), values: true });
-    const entries = page.entries.flatMap((result) => this.#entry(result.key, result) ?? []);
+    const entries = page.entries
+      .filter((result) => !this.#skips(result.key, contentsOf(result)))
+      .flatMap((result) => this.#entry(result.key, result) ?? []);
     return { entries, cursor: page.cursor };
   }
 
@@ -228,6 +237,7 @@ export class JsonBucket<T = unknown> {
 
   async *#listEntries(options: InBucket<ListEntriesOptions>): AsyncGenerator<JsonEntry<T>, void> {
     for await (const result of this.#client.listEntries(this.#scoped(options))) {
+      if (this.#skips(result.key, contentsOf(result))) continue;
       const entry = this.#entry(result.key, result);
       if (entry !== undefined) yield entry;
     }
@@ -235,7 +245,7 @@ export class JsonBucket<T = unknown> {
 
   async *#watch(key: Key, options: InBucket<WatchOptions>): AsyncGenerator<T | undefined, void> {
     for await (const result of this.#client.watch(key, this.#scoped(options))) {
-      yield this.#decode(key, contentsOf(result));
+      if (!this.#skips(key, contentsOf(result))) yield this.#decode(key, contentsOf(result));
     }
   }
 
@@ -243,10 +253,10 @@ export class JsonBucket<T = unknown> {
     checkOptions(options, FIXED);
     for await (const change of this.#client.changes(this.name, { ...options, values: true })) {
       const { key, etag, writeId, lastModified, deleted, expired, cursor } = change;
-      const value =
-        change.kind === "absent"
-          ? undefined
-          : this.#decode(key, change.kind === "value" ? [change] : change.siblings);
+      const contents =
+        change.kind === "absent" ? [] : change.kind === "value" ? [change] : change.siblings;
+      if (this.#skips(key, contents)) continue;
+      const value = this.#decode(key, contents);
       yield { key, value, etag, writeId, lastModified, deleted, expired, cursor };
     }
   }
@@ -266,7 +276,20 @@ export class JsonBucket<T = unknown> {
     return { key, value, etag: result.etag, context: result.context, expiresAt };
   }
 
-  #decode(key: Key, contents: readonly SiblingContent[]): T | undefined {
+  /** Reports an invalid value to `onInvalid`. An error of `merge` is the program's own, and is never skipped. */
+  #skips(key: Key, contents: readonly SiblingContent[]): boolean {
+    if (this.#onInvalid === undefined) return false;
+    try {
+      this.#parse(key, contents);
+      return false;
+    } catch (error) {
+      if (!(error instanceof TypeError)) throw error;
+      this.#onInvalid(error, key);
+      return true;
+    }
+  }
+
+  #parse(key: Key, contents: readonly SiblingContent[]): readonly T[] {
     const subject = (): string => this.#failures.placeOf(this.name, key);
     let values: readonly T[];
     try {
@@ -280,11 +303,18 @@ export class JsonBucket<T = unknown> {
       throw new TypeError(
         `${subject()} has ${rounded}, which would be rounded: use the client's get()`,
       );
+    return values;
+  }
+
+  #decode(key: Key, contents: readonly SiblingContent[]): T | undefined {
+    const values = this.#parse(key, contents);
     if (values.length <= 1) return values[0];
     const merged = this.#merge?.(values);
     if (merged !== undefined && merged !== null && !(merged instanceof Promise)) return merged;
     const advice = "pass jsonBucket() a synchronous merge function that returns one value";
-    throw new TypeError(`${subject()} has ${values.length} siblings: ${advice}`);
+    throw new TypeError(
+      `${this.#failures.placeOf(this.name, key)} has ${values.length} siblings: ${advice}`,
+    );
   }
 }
 

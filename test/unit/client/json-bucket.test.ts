@@ -245,3 +245,25 @@ test("the client's put rejects a nested Map or Set, and still stores empty objec
     '{"a":{},"at":"1970-01-01T00:00:00.000Z","none":null}',
   );
 });
+
+test("with onInvalid, listings, watch and changes skip a value that is not JSON, but get throws", async () => {
+  const keys = [
+    { key: "bad", value: "{" },
+    { key: "good", value: "1" },
+  ];
+  const values = ["{", "{"];
+  const { client } = await connect(({ path }) => {
+    if (path === "/v1/kv/b/") return found(JSON.stringify({ keys, cursor: null }));
+    if (path === "/v1/changes/b") return found(JSON.stringify({ changes: keys, cursor: "c" }));
+    const value = values.shift() ?? "1";
+    return found(value, { etag: `"${value}"` });
+  });
+  const skipped: unknown[] = [];
+  const bucket = client.jsonBucket("b", { onInvalid: (_, key) => skipped.push(key) });
+  await expect(bucket.get("k")).rejects.toThrow("is not JSON");
+  expect(await take(bucket.watch("k"), 1)).toEqual([1]);
+  expect(await take(bucket.changes(), 1)).toMatchObject([{ key: "good" }]);
+  expect(await take(bucket.listEntries(), 1)).toMatchObject([{ key: "good" }]);
+  expect((await bucket.listPage()).entries).toHaveLength(1);
+  expect(skipped).toEqual(["k", "bad", "bad", "bad"]);
+});
