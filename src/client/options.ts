@@ -13,7 +13,7 @@ export interface ClientOptions {
   readonly key?: string | undefined;
   /** The user's bearer token, for nodes that run with `--users`. */
   readonly token?: string | undefined;
-  /** The timeout of one call, including all attempts and backoff. Default 5,000. */
+  /** The timeout of one call, including all attempts and backoff. Default 5,000; with `sites`, 15,000. */
   readonly timeoutMs?: number;
   /**
    * The timeout of one attempt, so that a hung node leaves time to try another. Default: half of the call's remaining
@@ -130,6 +130,8 @@ export type ClientLimits = Required<Omit<ClientOptions, Unlimited>> &
 
 const MiB = 1024 * 1024;
 const COALESCED_CALLS_MAX = 1_024;
+/** Outlasts the pause of a planned failover. */
+const SITES_TIMEOUT_MS = 15_000;
 
 const LIMITS: Required<Omit<ClientOptions, Unlimited>> = {
   timeoutMs: 5_000,
@@ -165,6 +167,8 @@ export function limitsOf(options: ClientSettings | TwoSiteSettings): ClientLimit
   checkNames(options, NAMES);
   const values = new Map<string, unknown>(Object.entries(options));
   values.set("responseBytesMax", options.responseBytesMax ?? options.answerBytesMax);
+  if (values.get("sites") !== undefined)
+    values.set("timeoutMs", options.timeoutMs ?? SITES_TIMEOUT_MS);
   const limits = Object.entries({ ...LIMITS, attemptTimeoutMs: undefined }).map(([name, usual]) => {
     const value = values.get(name) ?? usual;
     // Settings often come from the environment.

@@ -17,6 +17,7 @@ export interface LeaseModules extends ClientModules {
   /** Milliseconds on the wall clock, which also runs while the machine is suspended. */
   readonly wallNow: () => number;
   readonly limits: ClientLimits;
+  readonly hasSites?: boolean;
   /** Performs a call, even while the client closes. */
   readonly perform: <T>(call: Call<T>) => Promise<T>;
 }
@@ -63,7 +64,8 @@ export class LeaseKey {
     }
     this.name = name;
     this.bucket = options.bucket;
-    this.ttlMs = Math.ceil((options.ttlSeconds ?? LEASE_SECONDS.usual) * 1000);
+    const usual = modules.hasSites === true ? LEASE_SECONDS.withSites : LEASE_SECONDS.usual;
+    this.ttlMs = Math.ceil((options.ttlSeconds ?? usual) * 1000);
     this.#contentType = contentType;
     this.#modules = modules;
   }

@@ -12,7 +12,7 @@ export interface ObserveOptions {
 export interface LeaseOptions {
   /** A bucket in mode `strong`. Default `default`. */
   readonly bucket?: string | undefined;
-  /** The length of the lease: how long a holder that has died keeps the key. 1 to 86,400. Default 10. */
+  /** The length of the lease: how long a holder that has died keeps the key. 1 to 86,400. Default 10; with `sites`, 30. */
   readonly ttlSeconds?: number | undefined;
   /** How long to try. `lock` and `elect` have no limit by default; `tryLock` and `register` have the client's. */
   readonly timeoutMs?: number | undefined;
@@ -27,7 +27,8 @@ export interface LockOptions extends LeaseOptions {
   readonly value?: Value | undefined;
 }
 
-export const LEASE_SECONDS = { min: 1, usual: 10, max: 86_400 } as const;
+/** A lease survives a pause of about 45% of its length, which with two sites must cover a planned failover. */
+export const LEASE_SECONDS = { min: 1, usual: 10, withSites: 30, max: 86_400 } as const;
 
 export const OBSERVE_OPTIONS = ["bucket", "signal"];
 export const LEASE_OPTIONS = [...OBSERVE_OPTIONS, "ttlSeconds", "timeoutMs", "onRetry"];

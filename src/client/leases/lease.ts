@@ -186,7 +186,9 @@ export class HeldLease implements Lease {
         if (!isTemporary(error)) throw error;
         this.#lastFailure = error;
         const pauseMs = isFailover(error) ? FAILOVER_PAUSE_MS : this.#modules.limits.backoffMs;
-        await this.#modules.sleep(loopPauseMs(error, pauseMs), signal);
+        // A gateway's `Retry-After` must not cost the lease.
+        const pauseMsMax = Math.max(pauseMs, this.remainingMs() / 2);
+        await this.#modules.sleep(Math.min(loopPauseMs(error, pauseMs), pauseMsMax), signal);
       }
     }
   }

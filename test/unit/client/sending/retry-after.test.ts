@@ -185,20 +185,20 @@ test("a lock's acquisition waits for longer than one request may take, but not b
   expect(gapsOf(network)).toEqual([20, 20]);
 });
 
-test.each([
-  { seconds: 2, isLost: false },
-  { seconds: 30, isLost: true },
-])("a lease's renewal waits for $seconds s", async ({ seconds, isLost }) => {
-  const store = new ModelStore();
-  const network = await VirtualEndpoints.open(({ method, headers }) => {
-    if (network.requests.length === 2) return waiting(seconds);
-    const writeId = headers.get("kv-write-id");
-    return store.apply({ op: method.toLowerCase(), key: "l", value: "", writeId });
-  });
-  const lease = await network.run(network.client([1]).lock("l", { ttlSeconds: 10 }));
-  await network.pass(8_500);
-  expect([lease.signal.aborted, gapsOf(network)]).toEqual([isLost, isLost ? [3] : [3, 2, 1]]);
-});
+test.each([2, 30])(
+  "a lease is renewed in time although a gateway asks to wait for %i s",
+  async (seconds) => {
+    const store = new ModelStore();
+    const network = await VirtualEndpoints.open(({ method, headers }) => {
+      if (network.requests.length === 2) return waiting(seconds);
+      const writeId = headers.get("kv-write-id");
+      return store.apply({ op: method.toLowerCase(), key: "l", value: "", writeId });
+    });
+    const lease = await network.run(network.client([1]).lock("l", { ttlSeconds: 10 }));
+    await network.pass(8_500);
+    expect([lease.signal.aborted, gapsOf(network)]).toEqual([false, [3, 2, seconds === 2 ? 1 : 0]]);
+  },
+);
 
 test("an observer of an election waits, but asks again after a minute at most", async () => {
   const network = await VirtualEndpoints.open(({ url }) =>

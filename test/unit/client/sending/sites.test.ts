@@ -82,7 +82,11 @@ async function open(
   const net = await VirtualEndpoints.open((request) =>
     respond(request.port === EAST ? a : b, request),
   );
-  const kv = net.clientWith({ sites: [`127.0.0.1:${EAST}`, `127.0.0.1:${WEST}`], ...options });
+  const kv = net.clientWith({
+    sites: [`127.0.0.1:${EAST}`, `127.0.0.1:${WEST}`],
+    timeoutMs: 5_000,
+    ...options,
+  });
   const read = async (bucket?: string): Promise<string> => {
     const result = await net.run(kv.get("k", { bucket }));
     return result.kind === "value" ? String(result.value) : result.kind;
@@ -431,4 +435,15 @@ test("a transaction names the mirrors of all its buckets, and is not sent while 
   expect([error.code, error.outcome]).toEqual(["bucket-read-only", "not-applied"]);
   expect(sent().map(({ port }) => port)).not.toContain(WEST);
   expect((await net.run(kv.transaction().put("k", "v").commit())).etag).toBe("west");
+});
+
+test("the default timeout and lease outlast a planned failover of 10 s", async () => {
+  const { b, net } = await open(east("target", 2), west("target", 1));
+  const kv = net.clientWith({ sites: [`127.0.0.1:${EAST}`, `127.0.0.1:${WEST}`] });
+  const writing = kv.put("k", "v");
+  await net.pass(10_000);
+  b.mirror = west("source", 2);
+  await net.run(writing);
+  await net.run(Promise.allSettled([kv.tryLock("l")]));
+  expect(net.requests.map(({ url }) => url.searchParams.get("ttl"))).toContain("30");
 });
