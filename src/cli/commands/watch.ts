@@ -1,10 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../client/calls/call-options.ts";
-import type { ReadResult } from "../../client/responses/reading.ts";
+import { contentsOf, type ReadResult } from "../../client/responses/reading.ts";
 import { CliError, EXIT, isTransient } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
-import { hasSiblings } from "../output/has-siblings.ts";
 import { keyFields, keyName } from "../output/json-bytes.ts";
 import { addKeyArgument, addReadQuorum, keyOf } from "../key-options.ts";
 import {
@@ -31,7 +30,7 @@ export function addWatch(program: KvCommand, shell: Shell): void {
     .description(
       "Prints the value of a key, then its new value whenever it changes, until interrupted. If it changes several " +
         "times in quick succession, only the last value may be printed. -o jsonl prints one object per line, also " +
-        "when the key has no value. Unless it prints JSON, siblings end it with exit code 4.\n\n" +
+        "when the key has no value.\n\n" +
         "Without KEY it reads the change feed of a bucket, or of the keys that begin with --prefix: the existing keys, " +
         "then each key that changes, is deleted or expires. The bucket needs the property 'changes'. -o jsonl prints " +
         "cursors; until one expires, --since resumes from it without missing a change.",
@@ -126,7 +125,11 @@ function isSame(one: ReadResult, other: ReadResult): boolean {
 
 async function print(reading: ReadResult, name: string, output: Output): Promise<void> {
   if (reading.kind === "absent") return output.note(`${name} has no value`);
-  if (reading.kind === "siblings") throw hasSiblings(reading);
-  await output.piece(reading.value);
-  if (reading.value.at(-1) !== LINE_FEED) await output.piece("\n");
+  if (reading.kind === "siblings")
+    await output.note(`${name} has ${reading.siblings.length} siblings`);
+  for (const { value } of contentsOf(reading)) {
+    if (value === null) continue;
+    await output.piece(value);
+    if (value.at(-1) !== LINE_FEED) await output.piece("\n");
+  }
 }

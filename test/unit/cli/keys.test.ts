@@ -35,6 +35,23 @@ describe("kv watch", () => {
     expect(result.stderr).toMatch(/^kv: 'k' has no value\n.*\[internal\]/);
   });
 
+  test("prints siblings, and continues", async () => {
+    const items = ["a", "b"].map((id) => ({
+      version: id,
+      value: btoa(id),
+      writeId: id,
+      lastModified: "",
+    }));
+    await using node = await FakeNode.open(
+      () => siblings("context", items),
+      () => found("c", { etag: '"e2"' }),
+      () => problem("internal", { retry: "no" }),
+    );
+    const result = await kv(["watch", "k", "-e", node.url, "--timeout", "30000"]);
+    expect(result.stdout.toString()).toBe("a\nb\nc\n");
+    expect(result.stderr).toContain("'k' has 2 siblings");
+  });
+
   test("-o json prints one line per change, with a null value while the key is absent", async () => {
     await using node = await openChangingNode();
     const result = await kv(["watch", "k", "-e", node.url, "--timeout", "30000", "-o", "json"]);
