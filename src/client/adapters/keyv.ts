@@ -32,6 +32,8 @@ export class KeyvQuorate {
   /** Set by Keyv 5. It must not exist before, because its presence identifies that version. */
   declare namespace?: string | undefined;
   readonly #keys: KeySpace;
+  /** Keyv 5 does not pass on `useKeyPrefix: false`, so only its keys show that. */
+  #omitsNamespace = false;
 
   // Hidden from Keyv 5, which expects other result types and would skip its hooks. It writes concurrently by itself.
   static {
@@ -53,6 +55,7 @@ export class KeyvQuorate {
 
   /** Returns the serialised value, which Keyv's interface types as the caller's `Value`. */
   async get<Value = string>(key: string): Promise<Value | undefined> {
+    this.#noteKey(key);
     return (await this.#keys.get(key)).text() as Value | undefined;
   }
 
@@ -66,6 +69,7 @@ export class KeyvQuorate {
     }
     const ttlSeconds =
       typeof ttlMs === "number" && !Number.isNaN(ttlMs) ? clampedTtlSeconds(ttlMs) : undefined;
+    this.#noteKey(key);
     await this.#keys.overwrite(key, (requests) => requests.put(value, { ttlSeconds }));
     return true;
   }
@@ -76,6 +80,10 @@ export class KeyvQuorate {
 
   async clear(): Promise<void> {
     await this.#keys.clear(prefixOf(this.namespace));
+    if (!this.#omitsNamespace || !this.namespace) return;
+    throw new TypeError(
+      "clear() cannot find keys without their namespace: with useKeyPrefix: false, also set namespace: undefined, and give the store its own bucket or prefix",
+    );
   }
 
   iterator<Value = string>(namespace?: string): AsyncGenerator<(string | Awaited<Value>)[], void> {
@@ -89,6 +97,10 @@ export class KeyvQuorate {
   /** Required by Keyv. The store emits no events, because each failure rejects the call that caused it. */
   on(): this {
     return this;
+  }
+
+  #noteKey(key: unknown): void {
+    this.#omitsNamespace ||= !String(key).startsWith(prefixOf(this.namespace));
   }
 }
 
