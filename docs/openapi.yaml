@@ -2008,7 +2008,7 @@ components:
       in: query
       allowEmptyValue: true
       description: |
-        With a condition and a `ttl` of at most 60, in mode `strong`: the TTL is an exclusive lease, as a lock needs.
+        With a condition and a `ttl`, in mode `strong`: the TTL is an exclusive lease, as a lock needs.
         No wall clock ends it early, and it may start again if its replicas restart while it is held. `wait` implies it.
       schema: { enum: ["", "true", "false"] }
       example: ""
@@ -2214,7 +2214,8 @@ components:
       in: header
       description: |
         `*`: write only if the key has no value, so that exactly one of several concurrent writers succeeds. With
-        ETags: write only if the key's version matches none of them. Mode `strong` only.
+        ETags: write only if the key's version matches none of them. Mode `strong` only, except `"lease"`, which
+        matches any held lock.
       schema: { type: string }
       example: "*"
     BucketIfMatch:
@@ -2297,6 +2298,7 @@ components:
         traceparent: { $ref: "#/components/headers/traceparent" }
         KV-Session: { $ref: "#/components/headers/KV-Session" }
         KV-Context: { $ref: "#/components/headers/KV-Context" }
+        KV-Lease: { description: The value is a held lock., schema: { const: "true" } }
         KV-Expires-At: { $ref: "#/components/headers/KV-Expires-At" }
         Content-Encoding: { $ref: "#/components/headers/Content-Encoding" }
         ETag: { description: A strong ETag., schema: { type: string, pattern: '^"[^"]+"$' } }
@@ -3152,6 +3154,7 @@ components:
         etag: { type: string }
         lastModified: { $ref: "#/components/schemas/Time" }
         expiresAt: { $ref: "#/components/schemas/Time" }
+        lease: { const: true, description: A held lock. }
         context: { $ref: "#/components/schemas/Context" }
     Keys:
       type: object
@@ -3949,6 +3952,7 @@ components:
         contentType: { type: string }
         contentEncoding: { type: string }
         expiresAtMs: { type: number }
+        lease: { type: boolean }
         seenHere:
           {
             type: boolean,

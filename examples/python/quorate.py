@@ -275,7 +275,7 @@ class Bucket:
     ) -> str:
         """Stores the value, and returns its ETag.
 
-        `lease` needs a condition and a `ttl` of at most 60, which no wall clock then ends early.
+        `lease` needs a condition and a `ttl`, which no wall clock then ends early.
         """
         request = _write("PUT", self._path(key), write_id, if_match, if_absent=if_absent)
         request.body, request.query = _bytes(value), {"ttl": ttl, "lease": lease or None}
@@ -315,8 +315,8 @@ class Bucket:
         self, key: str | bytes, *, ttl: float = 10, timeout: float = 60, value: str = ""
     ) -> Lock:
         """Acquires a lock, or raises LockHeld after `timeout`. `value` describes the holder."""
-        if not 1 <= ttl <= 60:  # A longer lease would depend on the nodes' wall clocks.
-            raise ValueError("ttl must be from 1 to 60 seconds")
+        if not 1 <= ttl <= 86_400:
+            raise ValueError("ttl must be from 1 to 86,400 seconds")
         if not timeout >= 0:
             raise ValueError("timeout must be at least 0 seconds")
         lock = Lock(self._client, self._path(key), ttl, _bytes(value))

@@ -36,6 +36,7 @@ import { limitedOf } from "./calls/increment-call.ts";
 import {
   isRetryOf,
   RESTORE_START,
+  UNLESS_LEASE,
   type IncrementOptions,
   type QuorumChoice,
   type RequestOptions,
@@ -46,6 +47,7 @@ import { unsupported } from "./responses/update-refusal.ts";
 import { keyBytes } from "./calls/target.ts";
 import { textBytes } from "./text-bytes.ts";
 import type { KeyOperation } from "../core/key-operations.ts";
+import { ANY_LEASE } from "../core/version/strong/condition.ts";
 
 interface Keyed {
   readonly key: string | Uint8Array;
@@ -56,6 +58,8 @@ interface Keyed {
 interface Writing extends Keyed {
   /** @internal */
   readonly [RESTORE_START]?: number | undefined;
+  /** @internal */
+  readonly [UNLESS_LEASE]?: boolean | undefined;
   readonly w?: QuorumChoice | undefined;
   readonly durability?: Durability | undefined;
   /** The idempotency key: writes with the same id and content count as one write. Generated if omitted. */
@@ -246,8 +250,21 @@ function itemOf(operation: Operation, { mintWriteId, beginIncrement }: BatchModu
     return { op, bucket, key, key64, writeId, ifMatch, by, min, max, ttl, after, attempt };
   }
   const { w, durability, context, [RESTORE_START]: restoreStart } = operation;
+  const ifNoneMatch = operation[UNLESS_LEASE] === true ? ANY_LEASE : undefined;
   if (op === "delete")
-    return { op, bucket, key, key64, w, durability, writeId, context, ifMatch, restoreStart };
+    return {
+      op,
+      bucket,
+      key,
+      key64,
+      w,
+      durability,
+      writeId,
+      context,
+      ifMatch,
+      ifNoneMatch,
+      restoreStart,
+    };
   const { body, contentType } = contentOf(operation.value, operation);
   return {
     op,
@@ -260,7 +277,7 @@ function itemOf(operation: Operation, { mintWriteId, beginIncrement }: BatchModu
     context,
     ifMatch,
     restoreStart,
-    ifNoneMatch: operation.ifAbsent === true ? "*" : undefined,
+    ifNoneMatch: operation.ifAbsent === true ? "*" : ifNoneMatch,
     value64: base64(typeof body === "string" ? textBytes(body) : body),
     contentType,
     contentEncoding: operation.contentEncoding ?? undefined,

@@ -124,7 +124,10 @@ export class BucketCopier {
       ...this.#limits(),
     } as const;
     for await (const { entries } of readAhead(client.list(options))) {
-      for (const entry of entries) await this.#add(entry.key, contentsOf(entry));
+      for (const entry of entries) {
+        if (entry.kind !== "value" || entry.lease !== true)
+          await this.#add(entry.key, contentsOf(entry));
+      }
     }
     this.#isFullCopy = true;
   }
@@ -194,6 +197,7 @@ function contentsOf(stored: KeyValue | ChangedValue): readonly Content[] {
     case "siblings":
       return stored.siblings.toReversed();
     case "value":
-      return [stored];
+      // A lock is not backed up, but it may have replaced a value that was.
+      return [stored.lease === true ? DELETED : stored];
   }
 }

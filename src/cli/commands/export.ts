@@ -107,6 +107,8 @@ async function exportTo(
     else await sink.discard();
     progress.close();
     await errors.end();
+    if (tally.leases > 0)
+      await output.warn(`held locks and other leases are not exported: ${tally.leases}`);
     if (failed > 0) await output.warn(`${unread(tally)}${leftBehind(file, sink, tally)}`);
     if (output.forPrograms && file !== "-") await output.json(tallyJson(tally));
     else await output.note(summaryOf(tally, progress.rowsPerSecond()));

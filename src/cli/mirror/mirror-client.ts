@@ -25,6 +25,8 @@ export interface ComparedVersion {
   readonly contentType?: string;
   readonly contentEncoding?: string;
   readonly expiresAtMs?: number;
+  /** Releases up to 0.8.0 omit it. */
+  readonly lease?: boolean;
   /** Of a version at the peer: this site has had it. */
   readonly seenHere?: boolean;
 }

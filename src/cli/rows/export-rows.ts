@@ -23,6 +23,8 @@ export class ExportTally {
   exported = 0;
   /** The key has no value: it was deleted, or never written. */
   missing = 0;
+  /** Held locks are left out: an import would bring them back without their holders. */
+  leases = 0;
   failed = 0;
   /** Exit codes of the failures. */
   readonly exitCodes = new Set<number>();
@@ -31,7 +33,7 @@ export class ExportTally {
 }
 
 type Read = { readonly entry: Entry } & (
-  | { readonly row: Row | undefined }
+  | { readonly row: Row | "lease" | undefined }
   | { readonly error: unknown }
 );
 
@@ -59,6 +61,7 @@ export async function exportRows(
     } else {
       outage.done();
       if (result.row === undefined) tally.missing += 1;
+      else if (result.row === "lease") tally.leases += 1;
       else {
         await options.onRow(result.row);
         tally.exported += 1;
@@ -80,6 +83,7 @@ async function prefetch(
     const bucket = buckets.of(own);
     const get = await client.prefetch(key, { bucket, r, timeoutMs });
     const readOf = (reading: ReadResult): Read => {
+      if (reading.kind === "value" && reading.lease === true) return { entry, row: "lease" };
       const contents = contentsOf(reading).toReversed();
       return { entry, row: contents.length === 0 ? undefined : { bucket, key, contents } };
     };

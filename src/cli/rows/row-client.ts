@@ -34,7 +34,7 @@ const HELD_BYTES_MAX = 32 * 1024 * 1024;
 /** Every call says how long it may take, retries included. */
 type Timed<Options> = Omit<Options, "timeoutMs" | "signal"> & { readonly timeoutMs: number };
 export type RowGetOptions = Timed<Pick<GetOptions, "bucket" | "r">>;
-export type RowPutOptions = Timed<Omit<PutOptions, "session" | "isRetry" | "repeats">>;
+export type RowPutOptions = Timed<Omit<PutOptions, "session" | "repeats">>;
 
 interface Call {
   readonly operation: BatchOperation;
@@ -149,7 +149,8 @@ export class RowClient implements AsyncDisposable {
       ? await this.#writes.add({ operation, deadline }, key.length + bytes)
       : undefined;
     if (result?.kind === "written") return result;
-    const isRetry = result?.kind === "failed" && result.error.outcome === "unknown";
+    const isRetry =
+      options.isRetry === true || (result?.kind === "failed" && result.error.outcome === "unknown");
     const again = { ...options, writeId, isRetry, ...this.#limits(deadline) };
     const written = await (value === null
       ? this.#client.delete(key, again)

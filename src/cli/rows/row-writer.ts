@@ -3,6 +3,7 @@ import type { WriteResult } from "../../client/responses/results.ts";
 import { KvError } from "../../core/errors.ts";
 import type { RowClient, RowPutOptions } from "./row-client.ts";
 import type { Content, Row } from "./row.ts";
+import { LeaseGuard } from "../../client/prefix/spare-leases.ts";
 
 export interface RowWriteOptions extends Pick<PutOptions, "w" | "durability"> {
   /** For all requests of a row together. */
@@ -42,6 +43,7 @@ export class RowWriter {
   readonly #options: RowWriteOptions;
   /** Buckets that keep a single version: there is no context to read. */
   readonly #single = new Set<string>();
+  readonly #leases = new LeaseGuard();
 
   constructor(client: RowClient, options: RowWriteOptions) {
     this.#client = client;
@@ -88,7 +90,7 @@ export class RowWriter {
     return context;
   }
 
-  #store(
+  async #store(
     { key, bucket }: BucketRow,
     { value, contentType, contentEncoding, expiresAt, ttlSeconds }: Content,
     sent: Guard & Pick<RowPutOptions, "timeoutMs">,
@@ -97,7 +99,13 @@ export class RowWriter {
     const writeId = newWriteId?.();
     const ttl = expiresAt === undefined ? ttlSeconds : this.#secondsUntil(expiresAt);
     const content = { contentType, contentEncoding, ttlSeconds: ttl };
-    return this.#client.put(key, value, { bucket, w, durability, writeId, ...content, ...sent });
+    const options = { bucket, w, durability, writeId, ...content, ...sent };
+    const put = (guard = {}): Promise<WriteResult> =>
+      this.#client.put(key, value, { ...options, ...guard });
+    if (sent.ifAbsent === true || sent.context !== undefined) return put();
+    const written = await this.#leases.write(bucket, put);
+    if (written !== undefined) return written;
+    throw new KvError("condition-unmet", "the key is a held lock, which is not overwritten");
   }
 
   /**

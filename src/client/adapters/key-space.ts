@@ -13,6 +13,7 @@ import {
 } from "../client.ts";
 import { ADAPTER_HOST, type AdapterHost } from "../adapter-host.ts";
 import { OperationOrder } from "./operation-order.ts";
+import { LeaseGuard } from "../prefix/spare-leases.ts";
 
 /** Where an adapter stores its keys. */
 export interface AdapterOptions {
@@ -112,6 +113,7 @@ export class KeySpace {
   clear(prefix = ""): Promise<void> {
     const fullPrefix = this.#prefix + prefix;
     const options = { bucket: this.#bucket, all: fullPrefix === "" };
+    const [{ bucket }, leases] = [options, new LeaseGuard()];
     return this.#order.clear({
       prefix,
       deleteAll: (inOrder) =>
@@ -119,7 +121,10 @@ export class KeySpace {
           // No adapter has operations on a key that is not text.
           typeof key === "string" ? inOrder(key.slice(this.#prefix.length), remove) : remove(),
         ),
-      delete: (key) => this.#requests(key).delete(),
+      delete: (key) =>
+        leases.write(bucket, (guard) =>
+          this.client.delete(this.#prefix + key, { bucket, ...guard }),
+        ),
     });
   }
 

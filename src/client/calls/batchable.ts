@@ -71,6 +71,7 @@ export function batchableWrite(
       durability,
       writeId,
       context,
+      ifNoneMatch: headers["if-none-match"],
       value: typeof body === "string" ? body : undefined,
       value64: typeof body === "object" ? base64(body) : undefined,
       contentType,

@@ -11,6 +11,8 @@ export type QuorumChoice = number | "one" | "quorum" | "all";
 export const SHARED_START = Symbol("course");
 /** Internal option through which `kv backup restore` sends `restoreStart`. */
 export const RESTORE_START = Symbol("restore start");
+/** Internal: the write fails with `condition-unmet` if its key is a held lease. Registered for the adapters' bundles. */
+export const UNLESS_LEASE: unique symbol = Symbol.for("quorate.unlessLease");
 /** Internal method through which `kv` requests the debug routes, which are not part of the client's interface. */
 export const GET_ONCE = Symbol("get once");
 /** Internal method through which `kv` sends calls that have no public method. */
@@ -102,6 +104,8 @@ export interface ChangesPageOptions extends ChangesOptions {
 export interface DeleteOptions extends CallOptions, InSession {
   /** @internal */
   readonly [RESTORE_START]?: number | undefined;
+  /** @internal */
+  readonly [UNLESS_LEASE]?: boolean | undefined;
   readonly w?: QuorumChoice | undefined;
   readonly durability?: Durability | undefined;
   /** The idempotency key: calls with the same id and content count as one write. Generated if omitted. */
@@ -132,7 +136,7 @@ export interface PutOptions extends DeleteOptions {
   readonly ifAbsent?: boolean | undefined;
   /** With `ifAbsent`: while the key has a value, wait for up to `timeoutMs`. Waiters are served in order of arrival. */
   readonly wait?: boolean | undefined;
-  /** With a condition and `ttlSeconds` of at most 60: no wall clock ends the TTL early, as a lock needs. `wait` implies it. */
+  /** With a condition and `ttlSeconds`: no wall clock ends the TTL early, as a lock needs. `wait` implies it. */
   readonly lease?: boolean | undefined;
   /**
    * Defaults to `application/json` for an object or array, `text/plain` for a string (unless you set `writeId`), and

@@ -41,6 +41,8 @@ export interface KeyMetadata {
   /** ISO 8601 times. */
   readonly lastModified?: string;
   readonly expiresAt?: string;
+  /** Set for a held lock, leadership or registration. Nodes before 0.9.0 do not report it. */
+  readonly lease?: true | undefined;
 }
 
 /** A page of keys with their metadata. */

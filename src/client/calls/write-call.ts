@@ -4,12 +4,14 @@ import {
   isRetryOf,
   RESTORE_START,
   SHARED_START,
+  UNLESS_LEASE,
   type DeleteOptions,
   type PutOptions,
 } from "./call-options.ts";
 import { contentOf } from "./content.ts";
 import { interpretWrite, type WriteResult } from "../responses/results.ts";
 import { targetOf } from "./target.ts";
+import { ANY_LEASE } from "../../core/version/strong/condition.ts";
 
 export type WriteCall = Call<Omit<WriteResult, "attempts" | "writeId">> & Identity;
 type Key = string | Uint8Array;
@@ -59,6 +61,7 @@ export function writeCall(
   const headers: Record<string, string> = {};
   if (context !== undefined) headers["kv-context"] = context;
   if (ifMatch !== undefined) headers["if-match"] = ifMatch;
+  if (options[UNLESS_LEASE] === true) headers["if-none-match"] = ANY_LEASE;
   return {
     method: "DELETE",
     target: targetOf(key, bucket, Object.assign({ w, durability, restoreStart }, query)),

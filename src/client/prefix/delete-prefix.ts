@@ -3,7 +3,6 @@ import { compareBytes, utf8 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
-import { isLabelled } from "../../core/version/strong/lease-label.ts";
 import {
   checkNames,
   checkOptions,
@@ -13,17 +12,19 @@ import {
   shown,
 } from "../arguments.ts";
 import { completeReadQuorum, type Bucket } from "../calls/bucket-calls.ts";
-import type {
-  CallOptions,
-  DeleteOptions,
-  ListOptions,
-  QuorumChoice,
-  RequestOptions,
+import {
+  UNLESS_LEASE,
+  type CallOptions,
+  type DeleteOptions,
+  type ListOptions,
+  type QuorumChoice,
+  type RequestOptions,
 } from "../calls/call-options.ts";
 import type { ClientModules } from "../options.ts";
 import { deleteInBatches, type BatchModules } from "./batched-deletes.ts";
 import { failedWith, isKvError, paced, type Page, type ScanModules } from "./scan.ts";
 import { SpaceWait } from "./space-wait.ts";
+import { showsLease } from "./spare-leases.ts";
 
 type Key = string | Uint8Array;
 
@@ -165,11 +166,13 @@ interface Target {
   readonly context: string | undefined;
   /** The size of the value, if the bucket may be `strong`; otherwise 0. */
   readonly bytes: number;
+  /** The key may become a lease before its delete arrives. */
+  readonly isStrong?: boolean;
   /** The id of an earlier attempt that may have been applied. */
   readonly writeId?: string | undefined;
 }
 
-/** Lists with what each mode needs: causal contexts, which come only with the values, or the labels of leases. */
+/** Lists with what each mode needs: causal contexts, which come only with the values, or which keys are leases. */
 class Lister {
   /** As in {@link DeletePrefixResult}. */
   degraded = false;
@@ -230,18 +233,21 @@ class Lister {
     }
     const [first] = page.entries ?? [];
     if (first !== undefined) this.#needsValues = first.context !== undefined;
-    const targets = targetsOf(page);
+    // Only a strong bucket is listed without R.
+    const targets = targetsOf(page, { isStrong: quorum === undefined });
     return { targets, leases: page.keys.length - targets.length, cursor: page.cursor };
   }
 }
 
-/** Omits leases: the holder of a deleted one would go on until its next renewal, beside the next holder. */
-function targetsOf({ keys, entries, metadata }: Page): readonly Target[] {
+function targetsOf(
+  { keys, entries, metadata }: Page,
+  { isStrong }: { readonly isStrong: boolean },
+): readonly Target[] {
   return keys.flatMap((key, at) => {
     const entry = entries?.[at];
-    const { contentType, expiresAt } = (entry?.kind === "value" ? entry : metadata?.[at]) ?? {};
-    const isLease = expiresAt !== undefined && isLabelled(contentType);
-    return isLease ? [] : { key, context: entry?.context, bytes: metadata?.[at]?.size ?? 0 };
+    const listed = (entry?.kind === "value" ? entry : metadata?.[at]) ?? {};
+    if (isStrong && showsLease(listed)) return [];
+    return { key, isStrong, context: entry?.context, bytes: metadata?.[at]?.size ?? 0 };
   });
 }
 
@@ -370,7 +376,7 @@ class Deletion {
     await Promise.all(running);
   }
 
-  async #deleteKey({ key, context, writeId: earlier }: Target): Promise<void> {
+  async #deleteKey({ key, context, isStrong, writeId: earlier }: Target): Promise<void> {
     const { bucket, w, durability, timeoutMs, signal } = this.#options;
     const { client, inOrder } = this.#modules;
     const send = (previous: KvError | undefined): Promise<unknown> => {
@@ -378,7 +384,7 @@ class Deletion {
       const writeId = earlier ?? (isInDoubt ? previous.data.writeId : undefined);
       const isRetry = isInDoubt || earlier !== undefined;
       const options = { bucket, w, durability, context, writeId, isRetry, timeoutMs, signal };
-      return client.delete(key, options);
+      return client.delete(key, isStrong === true ? { ...options, [UNLESS_LEASE]: true } : options);
     };
     const remove = (): Promise<unknown> =>
       this.#spaceWait.run((refused) =>
@@ -388,6 +394,10 @@ class Deletion {
       await (inOrder === undefined ? remove() : inOrder(key, remove));
       this.#totals.deleted += 1;
     } catch (error) {
+      if (isKvError(error) && error.code === "condition-unmet") {
+        this.#totals.leasesKept += 1;
+        return;
+      }
       // An aborted delete may be in flight.
       const hasOutcome = isKvError(error) && error !== signal?.reason;
       this.#totals[hasOutcome && error.outcome === "not-applied" ? "failed" : "unknown"] += 1;

@@ -4,6 +4,7 @@ import {
   absentIn,
   siblingsOf,
   UNTYPED,
+  withLease,
   type Conflict,
   type Found,
   type ReadResult,
@@ -58,7 +59,7 @@ export function readingOf(result: JsonObject, presentation: Presentation): ReadR
     text === undefined ? fromBase64(textOf(result["value64"]) ?? "-") : presentation.bytesOf(text);
   if (value === undefined) return undefined;
   const lastModified = textOf(result["lastModified"]);
-  return readable<Found>({
+  const found = readable<Found>({
     kind: "value",
     value,
     contentType: textOf(result["contentType"]) ?? UNTYPED,
@@ -70,6 +71,7 @@ export function readingOf(result: JsonObject, presentation: Presentation): ReadR
     context,
     quorum,
   });
+  return withLease(found, result["lease"]);
 }
 
 /** The result of a successful put or delete. */

@@ -45,6 +45,8 @@ export interface Found extends Read, HasValue {
   readonly lastModified: string | undefined;
   /** ISO 8601; undefined: the value does not expire. */
   readonly expiresAt: string | undefined;
+  /** Set for a held lock, leadership or registration. Nodes before 0.9.0 do not report it. */
+  readonly lease?: true | undefined;
   readonly writeId: string | undefined;
   readonly quorum: QuorumFacts;
 }
@@ -105,7 +107,7 @@ export function interpretReading(response: HttpResponse): { readonly value: Read
       context,
       quorum,
     });
-    return { value };
+    return { value: withLease(value, headers.has("kv-lease")) };
   }
   if (status === 300 && quorum !== undefined) {
     const siblings = siblingsOf(jsonOf(body));
@@ -117,6 +119,11 @@ export function interpretReading(response: HttpResponse): { readonly value: Read
   const problem = problemOf(response);
   if (problem?.get("code") !== "key-not-found") return refusalOf(response);
   return { value: absentIn(Object.fromEntries(problem), context) };
+}
+
+/** Only a lease gets the field, so that other results keep their shape. */
+export function withLease<T extends Pick<Found, "lease">>(found: T, lease: unknown): T {
+  return lease === true ? Object.assign(found, { lease }) : found;
 }
 
 /** @returns undefined if the text is not a date. */

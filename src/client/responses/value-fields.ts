@@ -2,7 +2,7 @@ import { fromBase64, utf8 } from "../../core/encoding/bytes.ts";
 import { textIn } from "../../core/encoding/json-fields.ts";
 import type { QuorumFacts } from "./response.ts";
 import { readable } from "./readable.ts";
-import { siblingsOf, UNTYPED, type Conflict, type Found } from "./reading.ts";
+import { siblingsOf, UNTYPED, withLease, type Conflict, type Found } from "./reading.ts";
 
 type Fields = ReadonlyMap<string, unknown>;
 
@@ -22,7 +22,7 @@ export function contentsIn(fields: Fields): Contents<Found> | Contents<Conflict>
   const plain = text("value");
   const value = plain === undefined ? fromBase64(text("value64") ?? "-") : utf8(plain);
   if (value === undefined) return undefined;
-  return readable<Contents<Found>>({
+  const found = readable<Contents<Found>>({
     kind: "value",
     value,
     contentType: text("contentType") ?? UNTYPED,
@@ -31,6 +31,7 @@ export function contentsIn(fields: Fields): Contents<Found> | Contents<Conflict>
     expiresAt: text("expiresAt"),
     writeId: text("writeId"),
   });
+  return withLease(found, fields.get("lease"));
 }
 
 /** Like {@link heldIn}, for responses in which each key was read with a quorum. */

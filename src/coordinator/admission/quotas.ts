@@ -7,7 +7,6 @@ import { isWritable } from "../../core/mirror/mirror.ts";
 import { FEATURES } from "../../core/releases/features.ts";
 import { leaseAllowanceOf, type BucketSize, type QuotaPart } from "../../core/usage/quota.ts";
 import {
-  fitsExclusiveLease,
   addsNothing,
   reserveWriteOf,
   type RequestedWrite,
@@ -342,9 +341,9 @@ export class Quotas {
       case "increment":
         return key.length + COUNTER_BYTES;
       case "touch":
-        // A touch only changes a TTL. With at most 60 s it renews a lease, and always passes. A longer one can turn a
+        // A touch only changes a TTL. With one it renews a lease, and always passes. Removing the TTL turns a
         // lease into an ordinary value, which counts as growth. So it is given one byte, which makes the quota apply.
-        return fitsExclusiveLease(ttlSeconds) ? 0 : 1;
+        return ttlSeconds === undefined ? 1 : 0;
     }
   }
 

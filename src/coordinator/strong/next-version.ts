@@ -1,7 +1,12 @@
 import { KvError } from "../../core/errors.ts";
-import type { Condition } from "../../core/version/strong/condition.ts";
+import { isConditional, type Condition } from "../../core/version/strong/condition.ts";
 import { isLabelled } from "../../core/version/strong/lease-label.ts";
-import { kindOfLease, type LeaseKind } from "../../core/version/strong/lease.ts";
+import {
+  isLease,
+  kindOfLease,
+  renewsLease,
+  type LeaseKind,
+} from "../../core/version/strong/lease.ts";
 import type { WriteEffects } from "../../core/version/update.ts";
 import type { Content, Version } from "../../core/version/version.ts";
 import type { ForwardPlan } from "../rounds/forward-plan.ts";
@@ -21,7 +26,7 @@ export function leaseKindFor(
   condition: Condition | undefined,
   content: Content | undefined,
 ): LeaseKind {
-  if (condition === undefined) return "plain";
+  if (!isConditional(condition)) return "plain";
   if (condition.lease === true || isLabelled(content?.contentType)) return "requested";
   return "inferred";
 }
@@ -31,14 +36,16 @@ export function leaseKindFor(
  *
  * - A touch, which writes the current value again with a new TTL, becomes a put. Its content is the one that this Paxos
  *   round found, so however late it runs, it cannot bring back an earlier value.
- * - A conditional write over a `requested` lease renews the lock, so it is `requested` too, even without flag or label.
+ * - A conditional write over a `requested` lease may renew the lock, even without flag or label.
  *
  * @param live the key's value; undefined if it has none
  */
 export function effectivePlan(plan: ForwardPlan, live: Version | undefined): WritePlan {
   const leaseKind = kindOfLease(live?.lease);
   if (plan.update === undefined) {
-    const renews = leaseKind === "requested" && plan.condition !== undefined;
+    const renews =
+      plan.condition !== undefined &&
+      renewsLease(live?.lease, plan.ttlSeconds ?? plan.bucketTtlSeconds);
     return renews ? { ...plan, leasing: leaseKind } : plan;
   }
   if (plan.update.kind === "increment" || live === undefined) {
@@ -46,7 +53,8 @@ export function effectivePlan(plan: ForwardPlan, live: Version | undefined): Wri
   }
   plan.update.kind satisfies "touch";
   // A touch keeps a lock a lock. Its TTL is its own, never the bucket's default.
-  const leasing = leaseKind === "plain" ? plan.leasing : leaseKind;
+  const kept = live.lease !== undefined && isLease(live) ? "requested" : leaseKind;
+  const leasing = kept === "plain" ? plan.leasing : kept;
   return { ...plan, content: live.content, bucketTtlSeconds: undefined, leasing };
 }
 

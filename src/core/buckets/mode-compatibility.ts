@@ -1,7 +1,7 @@
 import type { Mode } from "./bucket.ts";
 import { KvError } from "../errors.ts";
 import type { BucketName } from "../ids.ts";
-import type { Condition } from "../version/strong/condition.ts";
+import { isConditional, type Condition } from "../version/strong/condition.ts";
 import type { Update } from "../version/update.ts";
 import { KEY_OPERATIONS } from "../key-operations.ts";
 
@@ -13,6 +13,7 @@ export interface ModeChoices {
   readonly context?: string | undefined;
   readonly condition?: Condition | undefined;
   readonly update?: Update | undefined;
+  readonly lease?: boolean | undefined;
   readonly wait?: unknown;
   readonly restoreStart?: unknown;
 }
@@ -57,7 +58,7 @@ function rejectStrongChoices(bucket: BucketName, mode: Mode, choices: ModeChoice
     const detail = `bucket '${bucket}' has mode ${mode}, in which a write cannot wait for a key to have no value; use a strong bucket: kv bucket create NAME --mode strong`;
     throw new KvError("bucket-mode-unfit", detail);
   }
-  if (choices.condition !== undefined) {
+  if (isConditional(choices.condition) || choices.lease === true) {
     const detail = `bucket '${bucket}' has mode ${mode}, which cannot check and write in one step`;
     throw new KvError("conditional-needs-strong-bucket", detail);
   }

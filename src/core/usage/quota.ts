@@ -5,7 +5,7 @@ import { keyOfRecordKey, type RecordKey } from "../record-key.ts";
 import { MetadataRecord, valueBytesOf } from "../version/metadata-record.ts";
 import type { KvRecord } from "../version/record.ts";
 import type { Version } from "../version/version.ts";
-import { isLease } from "./reserve-writes.ts";
+import { isLease } from "../version/strong/lease.ts";
 
 // The arithmetic of bucket quotas: what a record counts for, and how a bucket's size is estimated. Each member keeps a
 // sum per partition (`node/usage/quota-counter.ts`), and a coordinator combines the members' sums. A full bucket

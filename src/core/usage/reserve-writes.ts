@@ -3,19 +3,15 @@ import { WAITING_VALUE_BYTES_MAX } from "../buckets/bucket.ts";
 import type { ReserveWrite } from "../limits/free-space.ts";
 import { newestListed } from "../version/recent-writes.ts";
 import type { KvRecord } from "../version/record.ts";
-import type { Condition } from "../version/strong/condition.ts";
+import { isConditional, type Condition } from "../version/strong/condition.ts";
 import { isLabelled } from "../version/strong/lease-label.ts";
-import { EXCLUSIVE_MS_MAX, kindOfLease } from "../version/strong/lease.ts";
+import { isLease, renewsLease } from "../version/strong/lease.ts";
 import type { Update } from "../version/update.ts";
-import { ttlMsOf, type Content, type Version } from "../version/version.ts";
+import type { Content, Version } from "../version/version.ts";
 
 // Which writes are still accepted when a disk or a bucket's quota is full. Clients must be able to free space, so
 // deletes pass. So do small leases (locks, elections and registrations), because a consumer may have to take a lock
 // before it can delete.
-//
-// A lease is a `strong` value with a TTL, which a client marks in one of two ways. It sets the request's `lease` flag,
-// with a TTL of at most 60 s; that is an exclusive lease, stored with the kind `requested`. Or it adds a label to the
-// content type, as in `text/plain; lease=10`.
 
 /** The parts of a client's write that decide whether it passes. A delete has neither `content` nor `update`. */
 export interface RequestedWrite {
@@ -32,11 +28,10 @@ export interface RequestedWrite {
 export function reserveWriteOf(request: RequestedWrite): ReserveWrite | undefined {
   const { content, update, condition, ttlSeconds } = request;
   if (content === undefined) return update === undefined ? "delete" : undefined;
-  if (condition === undefined || ttlSeconds === undefined) return undefined;
+  if (!isConditional(condition) || ttlSeconds === undefined) return undefined;
   // A lease is small if it is within the size limit of writes that wait for a lock.
   if (content.value.length > WAITING_VALUE_BYTES_MAX) return undefined;
-  const isExclusive = condition.lease === true && fitsExclusiveLease(ttlSeconds);
-  return isExclusive || isLabelled(content.contentType) ? "lease" : undefined;
+  return condition.lease === true || isLabelled(content.contentType) ? "lease" : undefined;
 }
 
 /** Classifies a record by its last write, so that replicas need no flag from the coordinator. */
@@ -76,23 +71,9 @@ export function addsNothing(write: RequestedWrite, present: Version | undefined)
 function keepsLease(write: RequestedWrite, version: Version): boolean {
   const { condition, ttlSeconds, update } = write;
   if (update?.kind === "increment") return false;
-  const isRenewal = update !== undefined || condition !== undefined;
-  if (isRenewal && kindOfLease(version.lease) === "requested" && fitsExclusiveLease(ttlSeconds))
-    return true;
-  // A touch keeps the label in the content type.
-  return update === undefined
-    ? reserveWriteOf(write) === "lease"
-    : isLabelled(version.content?.contentType);
-}
-
-/** Whether a `strong` version belongs to a lock, an election or a registration. */
-export function isLease({ content, lease }: Version): boolean {
-  return kindOfLease(lease) === "requested" || isLabelled(content?.contentType);
-}
-
-/** A touch or a conditional put with such a TTL renews an exclusive lease. Any other makes it an ordinary value. */
-export function fitsExclusiveLease(ttlSeconds: number | undefined): boolean {
-  return ttlSeconds !== undefined && ttlMsOf(ttlSeconds) <= EXCLUSIVE_MS_MAX;
+  if (update !== undefined) return ttlSeconds !== undefined;
+  const isRenewal = condition !== undefined && renewsLease(version.lease, ttlSeconds);
+  return isRenewal || reserveWriteOf(write) === "lease";
 }
 
 function isSmall({ content }: Version): boolean {

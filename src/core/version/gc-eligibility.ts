@@ -8,6 +8,7 @@ import { withChanges } from "./siblings/siblings.ts";
 import { timestampOfBallot } from "./strong/ballot.ts";
 import type { StrongRecord } from "./strong/strong-record.ts";
 import type { Version } from "./version.ts";
+import { isLongLease } from "./strong/lease.ts";
 
 // Decides what tombstone garbage collection may destroy (docs/design/005-tombstone-gc.md).
 //
@@ -123,9 +124,11 @@ export function withoutValues(
  * timestamp is above the watermark, because replicas accept no lower one, so the timestamp is checked too.
  */
 export function isExpiredEverywhere(
-  { timestamp, expiresAt }: Version,
+  { content, timestamp, expiresAt, lease }: Version,
   clusterWatermark: HlcTimestamp,
 ): boolean {
+  // After a forward step of the clocks, a long lock may still be held when the watermark passes its expiry.
+  if (content !== undefined && isLongLease(lease)) return false;
   return (
     expiresAt !== undefined &&
     timestamp <= clusterWatermark &&

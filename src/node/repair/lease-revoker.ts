@@ -1,5 +1,5 @@
 import { bucketOfRecordKey, type RecordKey } from "../../core/record-key.ts";
-import { kindOfLease } from "../../core/version/strong/lease.ts";
+import { kindOfLease, SHORT_LEASE_MS_MAX } from "../../core/version/strong/lease.ts";
 import { versionWithTtl } from "../../core/version/record.ts";
 import { awakeNow } from "../../ports/clock.ts";
 import { StorageError } from "../../ports/storage.ts";
@@ -8,6 +8,7 @@ import { LEASE_INDEX } from "../store/indexes/key-index.ts";
 import type { Store } from "../store/store.ts";
 import { Repairs, type RepairModules } from "./repairs.ts";
 import { isWritable, mirrorOfKey } from "../../core/mirror/mirror.ts";
+import { leaseCheckpointWrite } from "../store/leases/stored-checkpoint.ts";
 
 /** A sweep visits every timer, so leases that end at about the same time share one. */
 const SWEEP_INTERVAL_MS = { min: 100, max: 1_000 };
@@ -33,6 +34,7 @@ export class LeaseRevoker extends Worker {
   readonly #clockOffsetMaxMs: number;
   readonly #modules: LeaseRevokerModules;
   readonly #repairs: Repairs;
+  #checkpointedAt = -Infinity;
 
   constructor(options: { readonly clockOffsetMaxMs: number }, modules: LeaseRevokerModules) {
     super(modules.clock, { run: () => this.#sweep(), firstMs: 0 });
@@ -64,7 +66,21 @@ export class LeaseRevoker extends Worker {
         // The next sweep finds the key again.
       },
     });
+    if (awakeNow(clock) - this.#checkpointedAt >= SHORT_LEASE_MS_MAX) await this.#checkpoint();
     return Math.min(max, Math.max(min, nextEnd - awakeNow(clock)));
+  }
+
+  async #checkpoint(): Promise<void> {
+    const { clock, store } = this.#modules;
+    this.#checkpointedAt = awakeNow(clock);
+    const checkpoint = store.leases.checkpoint();
+    if (checkpoint.length === 0) return;
+    try {
+      await store.commits.put({ kind: "local", writes: [leaseCheckpointWrite(checkpoint)] });
+    } catch (error) {
+      // The previous checkpoint stays valid.
+      if (!(error instanceof StorageError)) throw error;
+    }
   }
 
   #hasStrongBucket(): boolean {

@@ -23,6 +23,7 @@ import { StoredRecords } from "./stored-records.ts";
 import { TreeStore } from "./trees/tree-store.ts";
 import { WriteHistory } from "./history/write-history.ts";
 import { OpenIntents } from "./indexes/open-intents.ts";
+import { readLeaseCheckpoint } from "./leases/stored-checkpoint.ts";
 
 export interface StoreOptions extends CommitQueueOptions, SpaceWatchOptions {
   readonly id: NodeId;
@@ -136,6 +137,7 @@ export class Store implements StoreParts {
     const stored = new StoredRecords({ clock, quarantine, storage, telemetry });
     const intents = new OpenIntents(clock);
     const leases = new LeaseTimers({ clock, telemetry });
+    leases.resume(await readLeaseCheckpoint(storage));
     const trees = new TreeStore();
     await trees.load(storage);
     const space = await SpaceWatch.open(options, {

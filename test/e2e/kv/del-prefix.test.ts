@@ -124,4 +124,12 @@ test.skipIf(!needsPreviousReleases())("a node of the previous release supports i
   for (const bucket of Object.keys(BUCKETS)) {
     await expectDeletes(through, previous.urls.join(), bucket);
   }
+  // It rejects the condition that spares leases in an lww bucket, and ignores it in a strong one.
+  for (const bucket of ["lww", "strong"]) {
+    const stdin = '{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n';
+    const { stdout } = await kv(["import", "-", "-b", bucket, "-e", previous.urls.join()], {
+      stdin,
+    });
+    expect(stdout.toString()).toContain("imported 2, retried 0");
+  }
 });

@@ -6,6 +6,7 @@ import { ROW_TIMEOUT_MS, type RowClient } from "../../rows/row-client.ts";
 import { unexpiredOf, RowWriter, type BucketRow, type RowResult } from "../../rows/row-writer.ts";
 import type { LwwGuard } from "./lww-guard.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
+import { showsLease } from "../../../client/prefix/spare-leases.ts";
 
 /** What to do with a key that already has a value. */
 export type Existing = "replace" | "keep";
@@ -30,9 +31,11 @@ export class RestoreWriter {
 
   async write(stored: BucketRow): Promise<RowResult> {
     const row = this.#plan.expires ? withMaxTtl(stored) : stored;
-    if (this.#existing === "replace") return this.#writer.write(row);
     const isStrong = this.#plan.copy.properties.mode === "strong";
+    // Earlier releases backed up locks, which would return without their holders.
+    if (isStrong && row.contents.some(showsLease)) return { retried: false, expired: true };
     try {
+      if (this.#existing === "replace") return await this.#writer.write(row);
       return await (isStrong
         ? this.#writer.writeGuarded(row, { ifAbsent: true })
         : this.#createAfterRead(row));

@@ -15,9 +15,8 @@ Exit code 4: a conflict, such as an unmet --if-match; nothing was deleted.
 --prefix, --start, --end and --all select many keys instead, which are listed
 and deleted in batches. That is not atomic: after an error or an interruption,
 run the command again. A key that is written meanwhile may or may not be
-deleted. Held locks, leaderships and registrations are kept, but not keys of
-put --lease. Transient failures are retried for --timeout (30 s), and a
-rate limit only slows it down.`;
+deleted. Held locks, leaderships and registrations are kept. Transient
+failures are retried for --timeout (30 s), and a rate limit only slows it down.`;
 
 const OF_ONE_KEY = ["writeId", "ifMatch", "causalContext"];
 

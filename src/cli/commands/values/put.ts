@@ -1,7 +1,6 @@
 import { Argument, Option, type Command } from "commander";
 import { VALUE_BYTES_MAX } from "../../../core/buckets/bucket.ts";
 import { KvError } from "../../../core/errors.ts";
-import { EXCLUSIVE_MS_MAX } from "../../../core/version/strong/lease.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { openClient } from "../../open-client.ts";
 import { keyName } from "../../output/json-bytes.ts";
@@ -56,7 +55,7 @@ export function addPut(program: KvCommand, shell: Shell): void {
     )
     .option(
       "--lease",
-      "with a condition and --ttl of at most 60: monotonic clocks normally measure the TTL, as a lock needs",
+      "with a condition and --ttl: take a lock, which no wall clock ends and bulk commands skip",
     )
     .examples(
       "kv put greeting hello",
@@ -92,14 +91,9 @@ export function addPut(program: KvCommand, shell: Shell): void {
   );
 }
 
-function checkLease({ ifAbsent, ifMatch, ttl = Infinity }: PutFlags): void {
-  const secondsMax = EXCLUSIVE_MS_MAX / 1_000;
-  if ((ifAbsent === true || ifMatch !== undefined) && ttl <= secondsMax) return;
-  throw new CliError(
-    EXIT.usage,
-    `--lease needs --if-absent or --if-match, and a --ttl of at most ${secondsMax}`,
-    "To hold a lock for longer, use kv lock, which renews it.",
-  );
+function checkLease({ ifAbsent, ifMatch, ttl }: PutFlags): void {
+  if ((ifAbsent === true || ifMatch !== undefined) && ttl !== undefined) return;
+  throw new CliError(EXIT.usage, "--lease needs --if-absent or --if-match, and a --ttl");
 }
 
 async function valueOf(arg: string | undefined, shell: Shell): Promise<Uint8Array> {

@@ -2,6 +2,7 @@ import { KvError } from "../../errors.ts";
 import { etagOf, timestampOfEtag } from "../etag.ts";
 import { listsWriteAt, type RecentWrites } from "../recent-writes.ts";
 import type { Version } from "../version.ts";
+import { isLease } from "./lease.ts";
 
 /** A write's precondition, checked atomically with the write (RFC 9110, section 13.1). */
 export interface Condition {
@@ -33,6 +34,19 @@ export function isRepair({ ifMatch = [] }: Condition = {}): boolean {
   return ifMatch.length > 0 && ifMatch.every(isImpossible);
 }
 
+/**
+ * In `If-None-Match`, this ETag matches any held lease, so that a bulk write spares even a lock that was acquired after
+ * its listing. Releases up to 0.8.0 take it for an ETag that no version has, and write.
+ */
+export const ANY_LEASE = '"lease"';
+
+/** Whether the condition does more than spare leases. Only then can it take a lock, and needs a `strong` bucket. */
+export function isConditional(condition: Condition | undefined): condition is Condition {
+  if (condition === undefined) return false;
+  const { ifMatch, ifNoneMatch, lease } = condition;
+  return ifMatch !== undefined || lease === true || ifNoneMatch?.join() !== ANY_LEASE;
+}
+
 /** @param current undefined: never written, deleted or expired */
 export function isMet(condition: Condition | undefined, current: Version | undefined): boolean {
   if (condition === undefined) return true;
@@ -40,6 +54,8 @@ export function isMet(condition: Condition | undefined, current: Version | undef
   const isAmong = (etags: readonly string[]): boolean =>
     etag !== undefined && etags.some((candidate) => candidate === "*" || candidate === etag);
   const { ifMatch, ifNoneMatch } = condition;
+  if (ifNoneMatch?.includes(ANY_LEASE) === true && current !== undefined && isLease(current))
+    return false;
   return (
     (ifMatch === undefined || isAmong(ifMatch)) &&
     (ifNoneMatch === undefined || !isAmong(ifNoneMatch))

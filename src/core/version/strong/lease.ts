@@ -1,10 +1,11 @@
 import { hash64 } from "../../encoding/hash.ts";
 import type { Ballot } from "./ballot.ts";
-import type { Lease, Version, VersionIdentity } from "../version.ts";
+import { ttlMsOf, type Lease, type Version, type VersionIdentity } from "../version.ts";
+import { isLabelled } from "./lease-label.ts";
 
 // Decides when a `strong` value with a TTL expires. Clients build locks on this (docs/design/012-leases.md).
 //
-// Invariant: a lease that a client requested as exclusive (of at most 60 s) lasts for its whole TTL, counted from when
+// Invariant: a lease that a client requested as exclusive lasts for its whole TTL, counted from when
 // the client sent its write. An expiry by the wall clock cannot guarantee that. Suppose that client A takes a lock for
 // 10 s, and a second later the clocks are stepped forward by a minute. The value would look expired, and client B would
 // get the lock while A relies on it for 9 s more. A step back by an hour would instead block the lock for an hour.
@@ -24,13 +25,10 @@ import type { Lease, Version, VersionIdentity } from "../version.ts";
 //     inferred    has a condition              yes         the timer alone            the wall clock ends it
 //     requested   also asks for a lock         yes         the timer alone            its timer is restored
 //
-// A lease of more than 60 s is always `plain`. A renewal may inherit its kind (`coordinator/strong/next-version.ts`).
+// No lease of more than 60 s is `inferred`. A renewal may inherit its kind (`coordinator/strong/next-version.ts`).
 
-/**
- * The longest exclusive lease. When all replicas restart, a requested lease may run for its whole TTL again, so this
- * limits how long a dead holder can block its lock.
- */
-export const EXCLUSIVE_MS_MAX = 60_000;
+/** The longest lease that is inferred, and the longest that a restart of its replicas may begin again in full. */
+export const SHORT_LEASE_MS_MAX = 60_000;
 /** Covers the default limit on clock offsets, in both directions. */
 const CLOCK_MARGIN_MS = 1_000;
 /**
@@ -58,6 +56,33 @@ export function kindOfLease(lease: Lease | undefined): LeaseKind {
   return lease.id.startsWith(REQUESTED_ID_PREFIX) ? "requested" : "inferred";
 }
 
+/**
+ * Whether a `strong` version is a lock, a leadership or a registration. This is the only definition: nodes report it to
+ * clients, and bulk operations rely on it. The label counts because releases up to 0.8.0 store a long lock as `plain`.
+ */
+export function isLease({ content, expiresAt, lease }: Version): boolean {
+  if (content === undefined || expiresAt === undefined) return false;
+  return kindOfLease(lease) === "requested" || isLabelled(content.contentType);
+}
+
+/** {@link isLease} as a field of a response, for a version of any mode: only `strong` ones have a `lease`. */
+export function leaseFlagOf(version: Version): true | undefined {
+  return version.lease !== undefined && isLease(version) ? true : undefined;
+}
+
+export function isLongLease(lease: Lease | undefined): lease is Lease {
+  return lease !== undefined && lease.ms > SHORT_LEASE_MS_MAX && kindOfLease(lease) === "requested";
+}
+
+/**
+ * Whether a conditional put that does not ask for a lease still renews this one. With a TTL that is long, and longer
+ * than the lease, it stores ordinary data, as when a job's result replaces the claim on it.
+ */
+export function renewsLease(lease: Lease | undefined, ttlSeconds = Infinity): boolean {
+  if (lease === undefined || kindOfLease(lease) !== "requested") return false;
+  return ttlMsOf(ttlSeconds) <= Math.max(lease.ms, SHORT_LEASE_MS_MAX);
+}
+
 /** @param ballot that of the proposal which starts the lease */
 export function leaseOf(
   { timestamp, writeId }: VersionIdentity,
@@ -68,9 +93,15 @@ export function leaseOf(
   // The id includes the ballot, because two proposals for the same write can assign the same timestamp: the one just
   // after the current version's. With the same id, the timer of the abandoned one would end the other's lease.
   const hash = hash64(`${timestamp}/${writeId}${ballot ?? ""}`);
-  const prefix = kind === "requested" ? REQUESTED_ID_PREFIX : "";
-  const id = prefix + hash.slice(prefix.length);
-  return { id, ms, isExclusive: kind !== "plain" && ms <= EXCLUSIVE_MS_MAX };
+  if (kind === "requested")
+    return {
+      id: REQUESTED_ID_PREFIX + hash.slice(REQUESTED_ID_PREFIX.length),
+      ms,
+      isExclusive: true,
+    };
+  // Ordinary data must not become a lock by chance.
+  const id = hash.startsWith(REQUESTED_ID_PREFIX) ? `0${hash.slice(1)}` : hash;
+  return { id, ms, isExclusive: kind === "inferred" && ms <= SHORT_LEASE_MS_MAX };
 }
 
 /**

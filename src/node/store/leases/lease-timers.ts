@@ -1,7 +1,13 @@
 import { latin1, latin1Text } from "../../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../../core/record-key.ts";
 import { versionWithTtl, type KvRecord } from "../../../core/version/record.ts";
-import { isLateCopy, kindOfLease, type LeaseKind } from "../../../core/version/strong/lease.ts";
+import {
+  isLateCopy,
+  isLongLease,
+  kindOfLease,
+  SHORT_LEASE_MS_MAX,
+  type LeaseKind,
+} from "../../../core/version/strong/lease.ts";
 import type { Lease, Version } from "../../../core/version/version.ts";
 import type { BaseModules } from "../../../ports/base-modules.ts";
 import { awakeNow } from "../../../ports/clock.ts";
@@ -12,16 +18,23 @@ const BYTES_MAX = 16 * 1024 * 1024;
 const TIMER_BYTES = 200;
 /** Eviction frees this share at once, because finding the first entry of a Map is slow after many deletions. */
 const EVICTED_SHARE = 1 / 16;
+/** Keeps a checkpoint below 500 KB. A restart begins the other leases again. */
+const CHECKPOINT_LEASES_MAX = 10_000;
 
 interface LeaseTimer {
-  readonly leaseId: string;
+  readonly lease: Lease;
   readonly startedAt: number;
   readonly endsAt: number;
   /** The timer started well after the write, as after a restart or a repair, so it may outlast the lease by far. */
   readonly isLate: boolean;
   /** The version's expiry by the wall clock. undefined marks a replaced version, which needs no tombstone. */
   expiresAt: number | undefined;
+  /** When no reader can see the replaced version any more. Released long locks would otherwise fill the table. */
+  unusedAt?: number;
 }
+
+/** Upper bounds on the milliseconds that long leases have left, by {@link checkpointName}. */
+export type LeaseCheckpoint = readonly (readonly [name: string, leftMs: number])[];
 
 interface LeaseTimersModules extends BaseModules {
   /** For tests. */
@@ -62,6 +75,8 @@ export class LeaseTimers {
   };
   /** Every lease that was stored after this moment got a timer: the start of the process, or the last `reset`. */
   #timingSince: number;
+  /** When the leases of the checkpoint that was resumed end at the latest. */
+  #resumedEnds = new Map<string, number>();
 
   constructor(modules: LeaseTimersModules) {
     this.#modules = modules;
@@ -77,14 +92,17 @@ export class LeaseTimers {
     const keyText = latin1Text(key);
     // Keep the old timer for those readers: to `leftMs`, a missing timer can mean that the lease has ended.
     const replaced = old?.lease && this.#tableOf(old.lease).timers.get(keyText);
-    if (replaced !== undefined) replaced.expiresAt = undefined;
+    if (replaced !== undefined) {
+      replaced.expiresAt = undefined;
+      replaced.unusedAt = awakeNow(clock) + SHORT_LEASE_MS_MAX;
+    }
     if (next?.lease === undefined) return;
     const { lease, expiresAt = 0 } = next;
     const startedAt = awakeNow(clock);
     const table = this.#tableOf(lease);
     const isLate = isLateCopy(lease, expiresAt, clock.wallMs());
     table.set(keyText, {
-      leaseId: lease.id,
+      lease,
       startedAt,
       endsAt: startedAt + lease.ms,
       isLate,
@@ -108,13 +126,34 @@ export class LeaseTimers {
     // The latest moment at which the lease can have begun: it predates `#timingSince`, or its timer was evicted.
     const startedAt = Math.max(this.#timingSince, table.evictedUpTo);
     table.set(keyText, {
-      leaseId: lease.id,
+      lease,
       startedAt,
-      endsAt: startedAt + lease.ms,
+      endsAt: this.#endOf(lease, expiresAt, startedAt),
       isLate: true,
       expiresAt,
     });
     return true;
+  }
+
+  /**
+   * What to store so that a restart does not begin long leases again. With a restart every day, the two-day lock of a
+   * dead holder would never end. A stale checkpoint is safe, because the time left only falls and a renewal has a new id.
+   */
+  checkpoint(): LeaseCheckpoint {
+    const now = awakeNow(this.#modules.clock);
+    return [...this.#tables.requested.timers.values()]
+      .filter(({ lease, expiresAt }) => expiresAt !== undefined && isLongLease(lease))
+      .slice(0, CHECKPOINT_LEASES_MAX)
+      .map(({ lease, expiresAt, endsAt }) => [
+        checkpointName(lease, expiresAt),
+        Math.ceil(endsAt - now),
+      ]);
+  }
+
+  /** Continues from a stored checkpoint. The time since it was taken is unknown, and counts as none. */
+  resume(checkpoint: LeaseCheckpoint): void {
+    const now = awakeNow(this.#modules.clock);
+    this.#resumedEnds = new Map(checkpoint.map(([name, leftMs]) => [name, now + leftMs]));
   }
 
   /**
@@ -129,6 +168,7 @@ export class LeaseTimers {
 
   /** Drops all timers, as a restart does. After a failed commit it is unknown which of their leases are stored. */
   reset(): void {
+    if (!this.needsRestore) this.resume(this.checkpoint());
     this.needsRestore = true;
     this.#timingSince = awakeNow(this.#modules.clock);
     for (const table of Object.values(this.#tables)) {
@@ -142,18 +182,22 @@ export class LeaseTimers {
    *
    * @returns undefined if it has no lease, or another replica's timer or else the wall clock has to decide
    */
-  leftMs(key: RecordKey, version: Pick<Version, "lease"> | undefined): number | undefined {
+  leftMs(
+    key: RecordKey,
+    version: Partial<Pick<Version, "lease" | "expiresAt">> | undefined,
+  ): number | undefined {
     const lease = version?.lease;
     if (lease === undefined) return undefined;
     const now = awakeNow(this.#modules.clock);
     const table = this.#tableOf(lease);
     const timer = table.timers.get(latin1Text(key));
     // `note` has seen a newer lease since the caller read `version`. Only the full length is a safe bound.
-    if (timer !== undefined && timer.leaseId !== lease.id) return lease.ms;
+    if (timer !== undefined && timer.lease.id !== lease.id) return lease.ms;
     // The timer may have been evicted while it was still running.
     if (timer === undefined && table.evictedUpTo + lease.ms > now) return undefined;
     // Without a timer, the lease has ended or began before `#timingSince`.
-    const leftMs = (timer?.endsAt ?? this.#timingSince + lease.ms) - now;
+    const leftMs =
+      (timer?.endsAt ?? this.#endOf(lease, version?.expiresAt, this.#timingSince)) - now;
     if (leftMs <= 0) return 0;
     // A timer that is missing or late would prolong a one-time token, so the wall clock decides for that.
     const startedWithWrite = timer?.isLate === false;
@@ -175,8 +219,8 @@ export class LeaseTimers {
     for (const table of Object.values(this.#tables)) {
       // A version that expires by this time needs no tombstone. A requested lease always does, hence 0.
       const wallLimitMs = table === this.#tables.requested ? 0 : wallMs + slackMs;
-      for (const [keyText, { endsAt, expiresAt = 0 }] of table.timers) {
-        if (endsAt > now) continue;
+      for (const [keyText, { endsAt, expiresAt = 0, unusedAt = Infinity }] of table.timers) {
+        if (Math.min(endsAt, unusedAt) > now) continue;
         // The timer of a replaced version has no `expiresAt`, so it is always dropped. A reported one stays until
         // `dismiss`.
         if (expiresAt > wallLimitMs) ended.push(latin1(keyText) as RecordKey);
@@ -205,9 +249,18 @@ export class LeaseTimers {
     }
   }
 
+  #endOf(lease: Lease, expiresAt: number | undefined, startedAt: number): number {
+    return this.#resumedEnds.get(checkpointName(lease, expiresAt)) ?? startedAt + lease.ms;
+  }
+
   #tableOf(lease: Lease): TimerTable {
     return this.#tables[kindOfLease(lease)];
   }
+}
+
+/** The id alone has too few random bits to be unique among all keys. */
+function checkpointName({ id }: Lease, expiresAt: number | undefined): string {
+  return `${id}/${expiresAt}`;
 }
 
 /** Timers by key, oldest first. */

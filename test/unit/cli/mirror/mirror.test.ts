@@ -415,6 +415,11 @@ describe("kv mirror reseed (replaces the local bucket with a copy of the other c
     const lock = { ...version(110), contentType: "text/plain; lease=300" };
     const found = { keyBase64: btoa("job"), local: [lock], peer: [] };
     expect(savedKindOf(found, { ...TARGET, role: "source" })).toBe("lease");
+    const kinds = [
+      { ...version(110), lease: true },
+      { ...lock, lease: false },
+    ].map((local) => savedKindOf({ ...found, local: [local] }, { ...TARGET, role: "source" }));
+    expect(kinds).toEqual(["lease", "unreplicated"]);
   });
 
   test("writes all differing values and deletes to the --save file before it starts copying", async () => {

@@ -15,6 +15,8 @@ import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.t
 import { openCounters } from "../../../support/virtual/counters.ts";
 import { valueOf, type VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { ANY_LEASE } from "../../../../src/core/version/strong/condition.ts";
+import { isExpiredEverywhere } from "../../../../src/core/version/gc-eligibility.ts";
 
 const HOUR_MS = 3_600_000;
 const LEASE_MS = 5_000;
@@ -369,7 +371,7 @@ describe.each([
   ["an unconditional TTL of 5 s", { ttlSeconds: 5 }],
   ["a one-time token of 5 s", ONE_TIME_TOKEN],
   // A TTL above 60 s is an ordinary one, even for a lock.
-  ["a lock of 61 s", { ...LOCK, ttlSeconds: 61 }],
+  ["a conditional write of 61 s", { ...ONE_TIME_TOKEN, ttlSeconds: 61 }],
 ])("%s", (_, request) => {
   const ttlMs = request.ttlSeconds * 1_000;
 
@@ -403,4 +405,55 @@ test("one write gets different lease ids when it is proposed with different Paxo
     ),
   );
   expect(first?.id).not.toBe(second?.id);
+});
+
+describe("a lock with a TTL of 150 s", () => {
+  const LONG_MS = 150_000;
+  const LONG = { ...LOCK, ttlSeconds: LONG_MS / 1_000 };
+
+  test.each([-HOUR_MS, HOUR_MS])(
+    "neither ends early nor begins again if clocks step by %i ms and all nodes restart",
+    async (stepMs) => {
+      const scenario = await Scenario.open(-stepMs);
+      await scenario.start(LONG);
+      scenario.setClockOffsets(0);
+      await scenario.cluster.time.advance(130_000);
+      await scenario.restart(scenario.cluster.nodes);
+      expectBetween(await scenario.msUntilExpiry("waiter", 2 * LONG_MS), LONG_MS, LONG_MS + 61_000);
+    },
+  );
+
+  test("is not garbage-collected when the watermark passes its expiry", async () => {
+    const scenario = await Scenario.open();
+    await scenario.start(LONG);
+    const { version } = await scenario.cluster.run(scenario.cluster.node(2).get(scenario.key));
+    expect(version && isExpiredEverywhere(version, Number.MAX_SAFE_INTEGER as HlcTimestamp)).toBe(
+      false,
+    );
+  });
+
+  test.each([
+    { by: "put", ttlSeconds: 150, isLock: true },
+    { by: "put", ttlSeconds: 151, isLock: false },
+    { by: "touch", ttlSeconds: 151, isLock: true },
+  ])(
+    "is a lock after a conditional $by of $ttlSeconds s: $isLock",
+    async ({ by, ttlSeconds, isLock }) => {
+      const scenario = await Scenario.open();
+      const { cluster, key } = scenario;
+      const renewal = {
+        condition: { ifMatch: [etagOf((await scenario.start(LONG)).version)] },
+        ttlSeconds,
+      };
+      if (by === "put") await scenario.start(renewal);
+      else
+        await cluster.run(cluster.node(3).delete(key, { ...renewal, update: { kind: "touch" } }));
+      const deleting = cluster.node(2).delete(key, { condition: { ifNoneMatch: [ANY_LEASE] } });
+      const outcome = deleting.then(
+        () => "deleted",
+        (error: KvError) => error.code,
+      );
+      expect(await cluster.run(outcome)).toBe(isLock ? "condition-unmet" : "deleted");
+    },
+  );
 });

@@ -174,3 +174,17 @@ test("a mirror shows as interrupted, and fails the health check after waiting fo
   await sites.time.advance(30_000);
   expect(mirrorFindings(latest()).problems[0]?.what).toContain("has been waiting");
 });
+
+test("a lock of 90 s lasts its time after a promotion and a forward step of the clocks", async () => {
+  const { sites } = await open("strong", 0);
+  await sites.time.settled(sites.a.node(1).put("lock", "first", { ...LOCK, ttlSeconds: 90 }));
+  await sites.apply("b", { action: "promote" });
+  await sites.until("b", ({ writable }) => writable);
+  sites.a.node(1).wallOffsetMs = sites.b.node(1).wallOffsetMs = HOUR_MS;
+
+  const take = () => sites.time.settled(sites.b.node(1).put("lock", "second", LOCK));
+  await sites.time.advance(80_000);
+  await expect(take()).rejects.toMatchObject({ code: "condition-unmet" });
+  await sites.time.advance(12_000);
+  await take();
+});

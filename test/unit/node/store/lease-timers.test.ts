@@ -22,7 +22,10 @@ import { ReplicaHarness } from "../support.ts";
 const KEY = storageKeyOf("k");
 
 /** A register with a lease of 5 s. All have the same timestamp. */
-function leasedRecord(writeId: string, { key = KEY, kind = "requested" as LeaseKind } = {}) {
+function leasedRecord(
+  writeId: string,
+  { key = KEY, kind = "requested" as LeaseKind, ms = 5_000 } = {},
+) {
   const dot = { timestamp: 1 as HlcTimestamp, actor: parseActorId("a".repeat(24)) };
   const identity = { ...dot, writeId: parseWriteId(writeId) };
   const content = { value: EMPTY_BYTES, contentType: undefined, contentEncoding: undefined };
@@ -30,7 +33,7 @@ function leasedRecord(writeId: string, { key = KEY, kind = "requested" as LeaseK
     ...identity,
     content,
     expiresAt: 2,
-    lease: leaseOf(identity, 5_000, kind),
+    lease: leaseOf(identity, ms, kind),
   };
   const registerValue = encodeRecord(key, version, EMPTY_BYTES);
   return encodeStrong(key, {
@@ -147,4 +150,20 @@ test("a version with a lease has a stable encoding on disk and in a Paxos promis
   // A tag byte, the remaining lease time rounded up to 255 ms (ff), and the record.
   expect(hex(message)).toBe(`0600000000000000ff${hex(record.bytes)}`);
   expect(decodeVoteResponse(message, KEY)).toMatchObject({ value: { leaseLeftMs: 255 } });
+});
+
+test("released long locks do not evict the timer of a held one", async () => {
+  const { time, timers } = await open();
+  const ms = 3_600_000;
+  const held = leasedRecord("held", { ms });
+  timers.note(KEY, undefined, held);
+  for (const name of "abcde") {
+    const key = storageKeyOf(name);
+    const released = leasedRecord(name, { key, ms });
+    timers.note(key, undefined, released);
+    timers.note(key, released, undefined);
+    await time.advance(60_000);
+    timers.sweep(0);
+  }
+  expect(timers.leftMs(KEY, held.version)).toBe(ms - 5 * 60_000);
 });

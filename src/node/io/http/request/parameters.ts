@@ -2,7 +2,6 @@ import type { Durability } from "../../../../core/buckets/bucket.ts";
 import { integerOf } from "../../../../core/encoding/integer-text.ts";
 import { KvError, excerpt } from "../../../../core/errors.ts";
 import { KEY_BYTES_MAX, parseWriteId, type Key, type WriteId } from "../../../../core/ids.ts";
-import { EXCLUSIVE_MS_MAX } from "../../../../core/version/strong/lease.ts";
 import { TTL_FORM, ttlSecondsOf } from "../../../../core/version/ttl-text.ts";
 import { CONTENT_HEADER_LENGTH_MAX } from "../../../../core/version/version.ts";
 import { DEBUG_SECONDS_MAX, debugSecondsOf } from "../../../../ports/debug.ts";
@@ -313,12 +312,8 @@ function parseLease(values: ReadonlyMap<string, string>): boolean {
     if (!parseSwitch("wait", values.get("wait"))) return false;
     throw new KvError("parameter-invalid", "wait implies a lease: omit lease=false");
   }
-  const secondsMax = EXCLUSIVE_MS_MAX / 1_000;
-  if ((parseTtl(values.get("ttl")) ?? Infinity) <= secondsMax) return true;
-  throw new KvError(
-    "parameter-invalid",
-    `lease needs a ttl of at most ${secondsMax} seconds, as in ?lease&ttl=10`,
-  );
+  if (parseTtl(values.get("ttl")) !== undefined) return true;
+  throw new KvError("parameter-invalid", "lease needs a ttl, as in ?lease&ttl=10");
 }
 
 /** A prefix that is longer than any key is a mistake. */

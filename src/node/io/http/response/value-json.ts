@@ -6,6 +6,7 @@ import type { ReadResult } from "../../../../ports/operations.ts";
 import { isoTime } from "./iso-time.ts";
 import { textOf } from "./key-json.ts";
 import { isConflict, siblingsEtag, siblingsJson } from "./sibling-responses.ts";
+import { leaseFlagOf } from "../../../../core/version/strong/lease.ts";
 
 // Values as JSON, for the responses that have many keys: batches, listings and the change feed.
 
@@ -24,6 +25,7 @@ type AddedField =
   | "writeId"
   | "lastModified"
   | "expiresAt"
+  | "lease"
   | "context"
   | "quorum";
 
@@ -55,6 +57,7 @@ export function addValue(
   json.writeId = writeId;
   json.lastModified = isoTime(msOfTimestamp(timestamp));
   if (expiresAt !== undefined) json.expiresAt = isoTime(expiresAt);
+  if (leaseFlagOf(version)) json.lease = true;
   return true;
 }
 
@@ -69,5 +72,6 @@ export function metadataJson({ versions, valueBytes: size }: ListedMetadata): ob
     contentEncoding: content?.contentEncoding,
     lastModified: isoTime(msOfTimestamp(timestamp)),
     expiresAt: expiresAt === undefined ? undefined : isoTime(expiresAt),
+    lease: leaseFlagOf(version),
   };
 }

@@ -51,6 +51,7 @@ import {
   type KeyOperation,
 } from "../../../../core/key-operations.ts";
 import type { RouteModules } from "./route.ts";
+import { leaseFlagOf } from "../../../../core/version/strong/lease.ts";
 
 const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 /**
@@ -215,6 +216,7 @@ function respondWithVersion(
   const modifiedMs = msOfTimestamp(timestamp);
   if (clientHasVersion(request, etag, modifiedMs)) return exchange.respond(304, headers);
   if (expiresAt !== undefined) headers.push("KV-Expires-At", new Date(expiresAt).toISOString());
+  if (leaseFlagOf(version)) headers.push("KV-Lease", "true");
   headers.push("Last-Modified", dates.modified(modifiedMs));
   headers.push("Content-Type", content.contentType ?? DEFAULT_CONTENT_TYPE);
   if (content.contentEncoding !== undefined) {

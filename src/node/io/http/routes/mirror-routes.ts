@@ -31,6 +31,7 @@ import { listBody } from "../response/list-body.ts";
 import { parseConfigRequest, readJson } from "./config-request.ts";
 import { respondJson } from "./node-routes.ts";
 import type { RouteModules } from "./route.ts";
+import { isLease } from "../../../../core/version/strong/lease.ts";
 
 // The routes under /v1/mirrors. A mirror replicates a bucket between two clusters, called sites
 // (docs/design/015-mirrors.md). Operators manage mirrors here, and the other site fetches changes here.
@@ -185,17 +186,21 @@ function differenceJson({ key, local, peer }: MirrorDifference): object {
  * `seenHere`: this site once had it too.
  */
 function versionsJson(record: KvRecord | undefined, local?: KvRecord): readonly object[] {
-  return (record?.versions ?? []).map(({ timestamp, writeId, content, expiresAt }) => ({
-    timestamp,
-    writtenAtMs: msOfTimestamp(timestamp),
-    writeId,
-    deleted: content === undefined,
-    valueBase64: content && base64(content.value),
-    contentType: content?.contentType,
-    contentEncoding: content?.contentEncoding,
-    expiresAtMs: expiresAt,
-    ...(isAmongRecentWrites(local, writeId, timestamp) && { seenHere: true }),
-  }));
+  return (record?.versions ?? []).map((version) => {
+    const { timestamp, writeId, content, expiresAt } = version;
+    return {
+      timestamp,
+      writtenAtMs: msOfTimestamp(timestamp),
+      writeId,
+      deleted: content === undefined,
+      valueBase64: content && base64(content.value),
+      contentType: content?.contentType,
+      contentEncoding: content?.contentEncoding,
+      expiresAtMs: expiresAt,
+      lease: record?.mode === "strong" && isLease(version),
+      ...(isAmongRecentWrites(local, writeId, timestamp) && { seenHere: true }),
+    };
+  });
 }
 
 function isAmongRecentWrites(

@@ -12,7 +12,8 @@ import type { KeyAddress } from "../value/read-key.ts";
 import { useReading } from "../value/use-reading.ts";
 import { canWrite } from "../../node/user.ts";
 import { holderText } from "./holder-text.ts";
-import { ReleaseLock, TakeLock, UnlabelledKeyWarning } from "./lock-dialogs.tsx";
+import { ReleaseLock, TakeLock, NoLeaseWarning } from "./lock-dialogs.tsx";
+import { showsLease } from "../../../../client/prefix/spare-leases.ts";
 
 /** The Lock tab: a key of a strong bucket seen as a lock, a leadership or a registration. */
 export function KeyLock({ address }: { readonly address: KeyAddress }) {
@@ -35,7 +36,7 @@ export function KeyLock({ address }: { readonly address: KeyAddress }) {
   return (
     <div class="stack">
       {error !== undefined && <ErrorNotice error={error} />}
-      {isHeld && tokenOf(value) === undefined && <UnlabelledKeyWarning />}
+      {isHeld && !showsLease(value) && <NoLeaseWarning />}
       {isHeld ? (
         <Holder found={value} />
       ) : (
@@ -64,11 +65,11 @@ function Holder({ found }: { readonly found: Found }) {
   const { expiresAt } = found;
   const now = useNow(expiresAt);
   const token = tokenOf(found);
-  const isLease = token !== undefined;
+  const isLease = showsLease(found);
   const facts: Fact[] = [
     [isLease ? "Holder" : "Value", <span class="mono">{holderText(found)}</span>],
   ];
-  if (isLease) {
+  if (token !== undefined) {
     facts.push(["Held for", spanText(now - token / TIMESTAMPS_PER_MS)]);
     facts.push(["Fencing token", <code>{token}</code>]);
   }

@@ -1,5 +1,5 @@
 import { useMemo, useState } from "preact/hooks";
-import { labelled, tokenOf } from "../../../../core/version/strong/lease-label.ts";
+import { labelled } from "../../../../core/version/strong/lease-label.ts";
 import { LEASE_SECONDS } from "../../../../client/leases/lease-options.ts";
 import type { Found, ReadResult } from "../../../../client/responses/reading.ts";
 import { utf8 } from "../../../../core/encoding/bytes.ts";
@@ -10,6 +10,7 @@ import { sendFromDialog, startWrite } from "../write/start-write.ts";
 import { holderText } from "./holder-text.ts";
 import { isSameLeader, leaderOf } from "../../../../client/leases/leader.ts";
 import { WriteConflict } from "../write/write.ts";
+import { showsLease } from "../../../../client/prefix/spare-leases.ts";
 
 /** Each try fails only if a renewal comes between the read and the delete. */
 const TRIES_MAX = 5;
@@ -63,7 +64,7 @@ export function ReleaseLock({ address, seen, onDone, onClose }: LockDialogProps<
   const act = (): Promise<void> => forceRelease(seen, remove).then(onDone);
   return (
     <Dialog title="Force a release?" action="Release" isDangerous onAct={act} onClose={onClose}>
-      {tokenOf(seen) === undefined && <UnlabelledKeyWarning />}
+      {!showsLease(seen) && <NoLeaseWarning />}
       <p>
         This deletes the key and its value, but only if <span class="mono">{holderText(seen)}</span>{" "}
         still holds it.
@@ -76,8 +77,8 @@ export function ReleaseLock({ address, seen, onDone, onClose }: LockDialogProps<
   );
 }
 
-/** Without the client's lease label, a lock that was taken over plain HTTP looks like any other value. */
-export function UnlabelledKeyWarning() {
+/** A lock that did not ask for a lease looks like any other value. */
+export function NoLeaseWarning() {
   return (
     <Notice tone="warn">
       <p>

@@ -28,6 +28,11 @@ export function DeleteKey({ bucket, keyName, seen, onDone, onClose }: DeleteKeyP
   return (
     <Dialog title="Delete this key?" action="Delete" isDangerous onAct={act} onClose={onClose}>
       <p class="mono">{labelOf(keyName)}</p>
+      {seen.kind === "value" && seen.lease && (
+        <p>
+          <strong>This is a held lock.</strong> Deleting it allows a second holder.
+        </p>
+      )}
       <p>
         {mode === "siblings"
           ? "This deletes the values shown. Concurrent writes by other clients are kept."

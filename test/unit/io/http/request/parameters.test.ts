@@ -46,8 +46,8 @@ const ALLOWED_PARAMETERS = {
 } as const;
 
 describe("the query string", () => {
-  // `lease` is a boolean, and needs a ttl of at most 60 s.
-  test.each(["lease", "lease&ttl=61", "lease=10&ttl=10"])(
+  // `lease` is a boolean, and needs a ttl.
+  test.each(["lease", "lease=10&ttl=10"])(
     "rejects the invalid lease request ?%s, and the error shows a valid one",
     (query) => {
       expect(() => parseQuery(query, "put")).toThrow("?lease&ttl=10");

@@ -195,8 +195,9 @@ test("GET …/differences lists every version of a differing key, and tells empt
       contentType: "a/b",
       contentEncoding: "gzip",
       expiresAtMs: 9,
+      lease: false,
     },
-    { timestamp: 4_096, writtenAtMs: 2, writeId: "b", deleted: true },
+    { timestamp: 4_096, writtenAtMs: 2, writeId: "b", deleted: true, lease: false },
   ];
   // `after` is a page cursor in base64url, which the stub echoes as `next`.
   const { body } = await call("operator", "GET", "/carts/differences?after=_g");

@@ -1,0 +1,120 @@
+// No bulk operation deletes, overwrites or copies a held lock, however it was taken.
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Keyv } from "keyv";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { KeyvQuorate } from "../../../src/client/adapters/keyv.ts";
+import { KvClient } from "../../../src/client/client.ts";
+import { MODULES } from "../../../src/client/options.ts";
+import { deletePrefix } from "../../../src/client/prefix/delete-prefix.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
+import { kv } from "../../support/processes/shell.ts";
+import { untilFinalised } from "../backup/until-final.ts";
+
+let cluster: Cluster;
+let client: KvClient;
+let directory: string;
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), "kv-bulk-"));
+  cluster = await startCluster({ nodes: 3 });
+  client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
+  await untilFinalised(cluster, client);
+});
+afterAll(async () => {
+  await client.close();
+  await cluster.stop();
+  await rm(directory, { recursive: true });
+});
+
+const run = (...args: string[]) => kv(["--endpoints", cluster.urls.join(), ...args]);
+
+/** A strong bucket in which `data` and `job` are ordinary values. */
+async function filled(bucket: string): Promise<string> {
+  await client.admin.putBucket(bucket, { mode: "strong", changes: "on" });
+  for (const key of ["data", "job"]) await client.put(key, "old", { bucket });
+  return bucket;
+}
+
+/** Takes a long lock without the client's label. */
+async function lockJob(bucket: string): Promise<void> {
+  await client.delete("job", { bucket });
+  await client.put("job", "holder", { bucket, ifAbsent: true, lease: true, ttlSeconds: 600 });
+}
+
+function valuesOf(bucket: string): Promise<(string | undefined)[]> {
+  return Promise.all(
+    ["data", "job"].map(async (key) => (await client.get(key, { bucket })).text()),
+  );
+}
+
+test("deletePrefix keeps a lock that was acquired after its listing, and a dry run counts it", async () => {
+  const bucket = await filled("prefix");
+  let locked: Promise<void> | undefined;
+  const result = await deletePrefix(
+    "",
+    { bucket, all: true },
+    { ...MODULES, client, inOrder: (_, remove) => (locked ??= lockJob(bucket)).then(remove) },
+  );
+  expect(result).toMatchObject({ deleted: 1, leasesKept: 1 });
+  expect(await client.get("job", { bucket })).toMatchObject({ lease: true });
+  expect(await client.deletePrefix("", { bucket, all: true, dryRun: true })).toMatchObject({
+    deleted: 0,
+    leasesKept: 1,
+  });
+});
+
+test("the label makes no lock outside a strong bucket", async () => {
+  const bucket = "labelled";
+  await client.admin.putBucket(bucket, { mode: "siblings" });
+  await client.put("k", "v", { bucket, contentType: "text/plain; lease=600", ttlSeconds: 600 });
+  expect(await client.get("k", { bucket })).not.toHaveProperty("lease");
+  expect(await client.deletePrefix("k", { bucket })).toMatchObject({ deleted: 1, leasesKept: 0 });
+});
+
+test("an adapter's clear keeps a lock whose key is read meanwhile", async () => {
+  const bucket = await filled("adapter");
+  await lockJob(bucket);
+  const store = new KeyvQuorate({ client, bucket });
+  await Promise.all([store.clear(), store.get("job"), store.get("data")]);
+  expect(await valuesOf(bucket)).toEqual([undefined, "holder"]);
+});
+
+test("Keyv 5 without key prefixes is told that clear has left its keys", async () => {
+  const store = new KeyvQuorate({ client, bucket: "default" });
+  await new Keyv({ store, useKeyPrefix: false }).set("k", "v");
+  await expect(store.clear()).rejects.toThrow("namespace: undefined");
+  await new Keyv({ store, useKeyPrefix: false, namespace: undefined } as object).clear();
+  expect((await client.get("k")).kind).toBe("absent");
+});
+
+test("export leaves a lock out, and import refuses to overwrite it", async () => {
+  const bucket = await filled("rows");
+  const [rows, exported] = [join(directory, "in.jsonl"), join(directory, "out.jsonl")];
+  await lockJob(bucket);
+  await writeFile(rows, '{"key":"data","value":"new"}\n{"key":"job","value":"new"}\n');
+  expect(await run("import", rows, "-b", bucket)).toMatchObject({
+    exitCode: 4,
+    stderr: expect.stringContaining("held lock"),
+  });
+  expect(await valuesOf(bucket)).toEqual(["new", "holder"]);
+  expect((await run("export", exported, "--keys", rows, "-b", bucket)).stderr).toContain(
+    "not exported: 1",
+  );
+  expect(await readFile(exported, "utf8")).not.toContain("job");
+});
+
+test("a restore does not replace a lock, and a backup does not bring one back", async () => {
+  const bucket = await filled("restored");
+  const [before, during] = [join(directory, "before.kvb"), join(directory, "during.kvb")];
+  const restore = (file: string) =>
+    run("backup", "restore", file, "--only", bucket, "--existing", "replace");
+  await run("backup", "create", before);
+  await lockJob(bucket);
+  expect((await restore(before)).stdout.toString()).toContain("restored 1, kept 1");
+  expect(await valuesOf(bucket)).toEqual(["old", "holder"]);
+  await run("backup", "create", during);
+  await client.delete("job", { bucket });
+  expect((await restore(during)).exitCode).toBe(0);
+  expect(await valuesOf(bucket)).toEqual(["old", undefined]);
+});
