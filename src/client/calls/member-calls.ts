@@ -1,6 +1,6 @@
 import { utf8 } from "../../core/encoding/bytes.ts";
 import { parseNodeId } from "../../core/ids.ts";
-import { checkWord, isThenable, shown } from "../arguments.ts";
+import { checkWord, shown } from "../arguments.ts";
 import type { UpgradeStatus } from "./cluster-status.ts";
 import { interpretObject, type ConfigCall } from "./config-call.ts";
 
@@ -67,8 +67,8 @@ export function removeMemberCall(
   { acceptDataLoss = false, dead = false }: Removal = {},
 ): ConfigCall<MemberList> {
   const query = [
-    ...(isSet("dead", dead) ? ["dead=true"] : []),
-    ...(isSet("acceptDataLoss", acceptDataLoss) ? ["acceptDataLoss=true"] : []),
+    ...(isSet("dead", dead, id) ? ["dead=true"] : []),
+    ...(isSet("acceptDataLoss", acceptDataLoss, id) ? ["acceptDataLoss=true"] : []),
   ];
   return {
     method: "DELETE",
@@ -80,15 +80,15 @@ export function removeMemberCall(
 }
 
 /**
- * Programs may pass truthy values, such as 1 or "n4". But "false", an uncalled function and an unawaited promise are
- * truthy too, and must not count as consent to lose data.
+ * Untyped programs may pass 1, "yes", or the member's id, alone or in a list. Other truthy values, such as "flase" or an
+ * unawaited promise, must not count as consent to lose data.
  */
-function isSet(name: string, value: unknown): boolean {
+function isSet(name: string, value: unknown, id: string): boolean {
   if (!value) return false;
   const meansTrue =
-    typeof value === "string"
-      ? !/^(false|f|no|n|off|0|none|null|undefined)?$/i.test(value.trim())
-      : typeof value !== "function" && !isThenable(value);
+    [true, 1, id].some((one) => one === value) ||
+    (Array.isArray(value) && value.includes(id)) ||
+    (typeof value === "string" && /^(true|t|yes|y|on|1)$/i.test(value.trim()));
   if (!meansTrue)
     throw new TypeError(`the option ${name} takes true or false, not ${shown(value)}`);
   return true;

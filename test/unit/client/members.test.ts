@@ -92,7 +92,17 @@ test.for(["dead", "acceptDataLoss"])(
     await using client = new KvClient({ endpoints: [node.url] });
     const remove = (value: unknown) => client.admin.removeMember("n4", { [name]: value });
     const negatives = ["false", "0", "no", "Off", "n\n", " ", "null", "undefined"];
-    for (const value of [...negatives, () => false, Promise.resolve(false)])
+    for (const value of [
+      ...negatives,
+      "flase",
+      "never",
+      "n3",
+      -1,
+      [],
+      {},
+      () => false,
+      Promise.resolve(false),
+    ])
       await expect(remove(value)).rejects.toThrow(TypeError);
     expect(node.requests).toEqual([]);
     for (const value of [true, 1, "true", "1", "YES", "n4", ["n4"], false, 0, "", null]) {
