@@ -4166,8 +4166,11 @@ components:
         stuckIntents:
           description: How many of this node's keys a transaction has held for over 10 s. Absent if there are none.
           type: integer
+        acceptsDataLoss:
+          description: Present if the node runs with `--accept-data-loss`.
+          type: boolean
         salvageLoss:
-          description: Present if a salvage may have lost data that no other replica has. It names only buckets that the caller may use.
+          description: Present if the node may have lost data that no other replica has. It names only buckets that the caller may use.
           type: object
           required: [refusedBuckets, undefinedBuckets]
           additionalProperties: false

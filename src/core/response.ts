@@ -71,7 +71,7 @@ const REASON_TEXTS: ReadonlyMap<string, string> = new Map(
     "read-only": "has the bucket as a read-only mirror",
     "short-history": "no longer knows whether another attempt of the write was applied",
     "data-lost":
-      "may have lost writes to disk corruption, and has the only copy: see `kv status`, then restart it once with --accept-data-loss true, or restore a backup",
+      "may have lost writes to a corrupt or missing disk, and has the only copy: see `kv status`, then restart it once with --accept-data-loss true, or restore a backup",
     "no-space": "has no disk space",
     resynchronising: "is resynchronising",
     outbid: "has promised a higher ballot",

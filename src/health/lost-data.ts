@@ -34,13 +34,13 @@ export function resyncProblems(
   return [
     {
       what: `${what}${resyncProgressText(resync.progress)}${awaits === "" ? "" : `; it is waiting for ${awaits}`}`,
-      advice: adviceFor(node, resync, statuses),
+      advice: adviceFor(status, resync, statuses),
     },
   ];
 }
 
 function adviceFor(
-  node: string,
+  { acceptsDataLoss, node }: ClusterStatus,
   { awaited, cause }: Resync,
   statuses: readonly ClusterStatus[],
 ): string {
@@ -57,7 +57,7 @@ function adviceFor(
   }
   const lostSources = awaited.filter((one) => mayBeLost(one, statuses)).map((one) => one.node);
   if (lostSources.length === 0) return "It recovers automatically once it can copy from them.";
-  const accept = `stop ${node}, then start it once with --accept-data-loss true`;
+  const accept = howToAccept({ acceptsDataLoss, node });
   const loss = "this gives up the acknowledged writes that no surviving replica has";
   const down = lostSources.filter((id) => statusOf(id, statuses) === undefined).join(", ");
   if (down !== "") {
@@ -74,7 +74,29 @@ function adviceFor(
   if (first !== undefined) {
     return `${node} and ${first} wait for each other: follow the advice for ${first} first.`;
   }
-  return `Data is missing on ${names} too, so waiting does not help. If a lost data directory still exists, for example on a volume that is not mounted, first restart its node on it. In either case, ${accept}: ${loss}.`;
+  return `Data is missing on ${names} too, so waiting does not help. If a lost data directory still exists, for example on a volume that is not mounted, restart its node on it, and the cluster recovers automatically. Only if the disks are permanently lost, or this finding remains with all of them back, ${accept}: ${loss}.`;
+}
+
+function howToAccept({
+  acceptsDataLoss,
+  node,
+}: {
+  readonly acceptsDataLoss: boolean | undefined;
+  readonly node: string;
+}): string {
+  return acceptsDataLoss === true
+    ? `restart ${node} without --accept-data-loss, which counts only when it is newly set, and then once with --accept-data-loss true`
+    : `stop ${node}, then start it once with --accept-data-loss true`;
+}
+
+/** Only a note, because a recovery is complete while the nodes still run with the option. */
+export function consentNotes(statuses: readonly ClusterStatus[]): readonly string[] {
+  return statuses
+    .filter(({ acceptsDataLoss }) => acceptsDataLoss === true)
+    .map(
+      ({ node }) =>
+        `${node} runs with --accept-data-loss, which covers no further loss: remove it from the node's options.`,
+    );
 }
 
 function statusOf(id: string, statuses: readonly ClusterStatus[]): ClusterStatus | undefined {
@@ -92,7 +114,7 @@ function mayBeLost(
 ): boolean {
   const status = statusOf(node, statuses);
   if (status === undefined) return MAY_BE_LOST.test(what);
-  return status.resync?.cause === "lost" || status.damaged === true;
+  return status.resync?.cause === "lost" || status.damaged === true || what.endsWith("vote: lost");
 }
 
 export function damageProblems({
@@ -119,8 +141,13 @@ export function damageProblems({
   ];
 }
 
-/** Reports what a salvage may have lost of buckets that have no other replica. */
-export function salvageProblems({ members, node, salvageLoss }: ClusterStatus): Problem[] {
+/** Reports what a salvage or an empty data directory may have lost of buckets that have no other replica. */
+export function salvageProblems({
+  acceptsDataLoss,
+  members,
+  node,
+  salvageLoss,
+}: ClusterStatus): Problem[] {
   if (salvageLoss === undefined) return [];
   const { refusedBuckets, undefinedBuckets } = salvageLoss;
   const problems: Problem[] = undefinedBuckets.map(({ name, mode, partitionSegments }) => {
@@ -132,16 +159,24 @@ export function salvageProblems({ members, node, salvageLoss }: ClusterStatus): 
   });
   if (refusedBuckets.length === 0 && problems.length > 0) return problems;
   const names = refusedBuckets.map((name) => `'${name}'`).join(", ");
-  const accept = `stop ${node}, then start it once with --accept-data-loss true`;
+  const accept = howToAccept({ acceptsDataLoss, node });
   const restore =
     members.length === 1
       ? `To return to a backup instead, check it with \`kv backup verify\`, move the data directory aside, start ${node} on an empty one and run \`kv backup restore\`.`
       : "If you have a backup, restore those buckets after that with `kv backup restore`.";
+  // A single node has no peer to tell it that its directory is a replacement.
+  const [orEmpty, mount] =
+    members.length === 1
+      ? ["", ""]
+      : [
+          ", or it started on an empty data directory",
+          `If its disk is only not mounted, restart ${node} on it. `,
+        ];
   return [
     ...problems,
     {
-      what: `${node} refuses requests for ${names === "" ? "some buckets" : names}: its database was corrupt and has been salvaged, so acknowledged writes may be lost, and no other replica has them`,
-      advice: `To continue with the data that is left, ${accept}: keys may be missing or have older values, deleted keys may return, and counters and locks may go back. ${restore}`,
+      what: `${node} refuses requests for ${names === "" ? "some buckets" : names}: its database was corrupt and has been salvaged${orEmpty}, so acknowledged writes may be lost, and no other replica has them`,
+      advice: `${mount}To continue with the data that is left, ${accept}: keys may be missing or have older values, deleted keys may return, and counters and locks may go back. ${restore}`,
     },
   ];
 }

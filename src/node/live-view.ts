@@ -17,6 +17,7 @@ const MEMBER_FIELDS = [
   "tombstoneGc",
   "arrivingBlockers",
   "salvageLoss",
+  "acceptsDataLoss",
   "stuckIntents",
   "quorumRepairs",
   "quarantinedRecords",

@@ -313,6 +313,7 @@ function createReplica(
     leases: store.leases,
     onRequest: () => ownership.clientLoad.onRequest(),
     quarantine: store.quarantine,
+    probation: resync.probation,
     soleCopies: resync.soleCopies,
     // During a resync or a rebalance, a `siblings` value up to this timestamp that the other replicas lack is stale:
     // they have deleted it and collected its tombstone.
@@ -611,6 +612,7 @@ function memberStatusOf(options: NodeOptions, parts: NodeParts): MemberStatus {
     get resync() {
       return ownership.copiers.view;
     },
+    acceptsDataLoss: ownership.resync.consent.isSet,
     get salvageLoss() {
       return ownership.resync.soleCopies.loss;
     },

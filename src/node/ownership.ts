@@ -114,6 +114,9 @@ export class Ownership {
       storage,
       telemetry,
       isBehind: () => configManager.isBehind,
+      holdsConfigLease: () => membership.configLease.holds,
+      nodeInfoOf: (peer) => membership.nodeInfoOf(peer),
+      responseOf: (peer) => membership.responseOf(peer),
       onDamaged: (key, reason) => quarantine.add(key, reason),
     });
     const { epochDrain, inboundTransfers, handoffCleanup } = await openTransfers(
@@ -162,6 +165,7 @@ export class Ownership {
       nodeInfoOf: (peer) => membership.nodeInfoOf(peer),
       // "late" is the lowest liveness level at which a peer still responds, if not always in time.
       isResponding: (peer) => membership.isAtLeast(peer, "late"),
+      isOnProbation: () => resync.probation.isActive,
       isResyncing: (peer) => membership.responseOf(peer)?.resynchronising === true,
       // This node now has all that its peers had, so it adopts their lowest watermark.
       onCopied: () => tombstoneGc.onCopied(),
@@ -197,6 +201,9 @@ export class Ownership {
 
   /** A rebalance has left this node with partitions to copy or to delete. */
   get isTransferring(): boolean {
+    // The previous data directory may yet return, and has done neither.
+    if (this.resync.probation.isActive && this.#clusterConfig().layout.transfer !== undefined)
+      return true;
     return !this.inboundTransfers.isFullyInSync || !this.handoffCleanup.isDone;
   }
 

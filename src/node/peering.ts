@@ -179,7 +179,7 @@ export class Peering {
       rng,
       telemetry,
       report: () => ({
-        directory: store.directory.state,
+        directory: resync.reportedDirectory,
         // `announcedVersion` is itself 0 while this node does not know whether it has the newest configuration.
         configVersion: this.#mayReportVersion ? configManager.announcedVersion : 0,
         resynchronising: !resync.isFullyInSync,
@@ -213,7 +213,12 @@ export class Peering {
         maintenance.changeRecovery.wake();
       },
       onHeartbeatRequest: (heartbeat) => {
+        const wasOnProbation = resync.probation.isActive;
         resync.onHeartbeatRequest(heartbeat);
+        if (wasOnProbation && !resync.probation.isActive) {
+          ownership.wake();
+          maintenance.enrolment.wake();
+        }
         // The heartbeat may have revealed that this directory is an old copy, or replaces a lost one.
         if (resync.view?.cause === "lost") coordinators.onDataLoss();
       },

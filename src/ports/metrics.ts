@@ -504,7 +504,7 @@ export const METRICS = {
   dataLossBuckets: {
     kind: "gauge",
     name: "kv_data_loss_buckets",
-    help: "Buckets that need an operator because this node salvaged their only copy: it refuses their requests, or has lost their definition",
+    help: "Buckets that need an operator because this node lost or salvaged their only copy: it refuses their requests, or has lost their definition",
     labels: [],
   },
   arrivingPartitions: {

@@ -157,6 +157,8 @@ export interface NodeView {
   readonly quorumRepairs?: readonly QuorumRepairStatus[] | undefined;
   /** undefined unless a salvage has left something for an operator to decide. */
   readonly salvageLoss?: SalvageLoss | undefined;
+  /** The node runs with `--accept-data-loss`. */
+  readonly acceptsDataLoss?: boolean | undefined;
   /** The number of partitions that a rebalance is moving to this node and that are not copied yet. */
   readonly arriving: number;
   /** The members that the current stage of the rebalance is waiting for, and why. */

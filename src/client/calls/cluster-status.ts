@@ -46,8 +46,10 @@ export interface ClusterStatus {
   readonly resync: ResyncStatus | null;
   /** Part of the node's database is corrupt, so those partitions cannot be copied from it. Older nodes omit it. */
   readonly damaged?: boolean;
-  /** Set if a salvage may have lost data that no other replica has. It names only buckets that the caller may use. */
+  /** Set if the node may have lost data that no other replica has. It names only buckets that the caller may use. */
   readonly salvageLoss?: SalvageLossStatus;
+  /** Set if the node runs with `--accept-data-loss`. */
+  readonly acceptsDataLoss?: boolean;
   /** Partitions that the last rebalance did not move, each with its preference list. Older nodes omit it. */
   readonly kept?: Readonly<Record<string, readonly string[]>>;
   /** The rebalance in progress, or null. Older nodes omit it. */

@@ -108,7 +108,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   finaliseAfterMs:
     "how long all members must run a new release before the upgrade is finalised, which rules out a rollback; 0: only by `kv upgrade finalise`. Normally the lowest member id decides",
   acceptDataLoss:
-    "for one start: resync from the replicas that survive, and give up the writes that only permanently lost or salvaged ones had; also use a data directory whose keys were placed on other members",
+    "if the previous start did not have it: resync from the replicas that survive, and give up the writes that only permanently lost or salvaged ones had; also use a data directory whose keys were placed on other members",
   salvage: "for one start: copy the readable records of the database into a new one, and use that",
   drainNoticeMs:
     "how long a stopping node keeps serving; meanwhile /readyz fails and connections close after their response, so that load balancers take the node out of service first",

@@ -75,17 +75,15 @@ export function isVoter(
 /**
  * The votes needed for a decision, normally a majority. A voter that is back with a new data directory will never vote
  * with the old one again. So a majority of the others is enough, provided that it intersects every earlier majority.
- * If too few are left for that, all of them decide together. That cannot split the cluster, but they do not learn of a
- * change that only the lost directories had accepted.
+ * Fewer never decide: they may have missed a change, and the other disks may only be unmounted.
  *
- *     4 voters, 1 lost: 2 of the other 3      2 voters, 1 lost: the other alone      3 voters, 2 lost: the last alone
+ *     4 voters, 1 lost: 2 of the other 3      2 voters, 1 lost: the other alone      3 voters, 2 lost: 2, so one `claims`
  *
  * @param lost the number of voters that respond with a different data directory. One that is merely down is not lost.
  */
 export function votesNeeded({ size }: ReadonlyMap<NodeId, string>, lost: number): number {
-  const left = Math.max(1, size - lost);
   const toIntersectEarlier = size - majority(size) + 1;
-  return Math.min(left, Math.max(majority(size - lost), toIntersectEarlier));
+  return Math.max(majority(size - lost), toIntersectEarlier);
 }
 
 /**

@@ -25,6 +25,8 @@ export interface RememberedDirectory extends DirectoryState {
    * The ids of the directories that this one has replaced, newest last. A peer that still knows one is out of date.
    */
   readonly succeeded?: readonly string[] | undefined;
+  /** Its last start had `--accept-data-loss`. Sent only to a node that has the feature `single-consent`. */
+  readonly hadConsent?: boolean | undefined;
 }
 
 /** A heartbeat request: the sender's data directory state, and what it remembers of the receiver's. */
@@ -137,12 +139,14 @@ const FLAG_WANTS_REPORT = 128;
  * The encoding, with sizes in bytes. A directory is: directoryId, 8 | startEpoch, 4 | position, 8.
  *
  *     from | directory, 20 | has `remembered`, 1 | [remembered directory, 20 | count, 1 | succeeded ids, 8 each]
+ *
+ * The byte before `remembered` is 2 instead of 1 for `hadConsent`.
  */
 export function encodeHeartbeat(writer: ByteWriter, heartbeat: Heartbeat): void {
   const { from, directory, remembered } = heartbeat;
   writer.shortText(from);
   encodeDirectory(writer, directory);
-  writer.u8(remembered === undefined ? 0 : 1);
+  writer.u8(remembered === undefined ? 0 : 1 + Number(remembered.hadConsent === true));
   if (remembered === undefined) return;
   encodeDirectory(writer, remembered);
   const { succeeded = [] } = remembered;
@@ -156,8 +160,11 @@ export function decodeHeartbeat(reader: ByteReader): Heartbeat {
   if (!isNodeId(from)) throw new DecodeError("invalid node id");
   const directory = decodeDirectory(reader);
   const known = reader.u8();
-  if (known > 1) throw new DecodeError("invalid flag");
-  const remembered = known === 0 ? undefined : decodeRemembered(reader);
+  if (known > 2) throw new DecodeError("invalid flag");
+  const remembered =
+    known === 0
+      ? undefined
+      : { ...decodeRemembered(reader), ...(known === 2 && { hadConsent: true }) };
   reader.finish();
   return { from, directory, remembered };
 }

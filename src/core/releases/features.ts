@@ -127,6 +127,8 @@ export const FEATURES = {
    * Uncommitted writes in registers (`MODE_INTENT`), and the requests of transactions: `messages/transaction-step.ts`.
    */
   transactions: { since: "0.8.0", sent: "final" },
+  /** Peers remember that a node ran with `--accept-data-loss`: `node/resync/consent.ts`. */
+  "single-consent": { since: "0.9.0", sent: "known" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },
   /** Coordinator-only nodes: `messages/coordinator-heartbeat.ts`. */
@@ -169,6 +171,8 @@ export interface NodeInfo {
   readonly identity: string | undefined;
   /** The id of its data directory. */
   readonly directoryId?: string | undefined;
+  /** It runs with `--accept-data-loss`. */
+  readonly acceptsDataLoss?: boolean | undefined;
   /** Its zone according to its own options. */
   readonly zone?: string | undefined;
   /** Set for a coordinator-only node. */

@@ -23,8 +23,8 @@ const SUPERSEDED = Number.MAX_SAFE_INTEGER;
  * number is kept. A new directory replaces the old one only once the member reports that it is in sync. Until then the
  * member may crash before it has stored the need to resync, and must be contradicted again.
  *
- * The new directory acknowledges writes during its resync, and the old one lacks them. So once the new one has
- * committed anything, the old one gets the position `SUPERSEDED`. If it returns, for example because its disk was only
+ * The new directory acknowledges writes during its resync, and the old one lacks them. So once the new one
+ * reports a commit, the old one gets the position `SUPERSEDED`. If it returns, for example because its disk was only
  * unmounted, it must resync too.
  */
 export function updatedHistory(
@@ -42,6 +42,24 @@ export function updatedHistory(
   const position = Math.max(known.position, directory.position);
   const hasAdvanced = startEpoch > known.startEpoch || position > known.position;
   return hasAdvanced ? { ...known, startEpoch, position } : known;
+}
+
+/** Whether the directory never left its probation (`node/resync/probation.ts`), and so has acknowledged nothing. */
+export function isUnused({ position, succeeded }: RememberedDirectory): boolean {
+  return position === 0 && succeeded === undefined;
+}
+
+export function isSuperseded({ position }: DirectoryState): boolean {
+  return position === SUPERSEDED;
+}
+
+/** Whether a peer with this history contradicts every directory that the node had before `directoryId`. */
+export function excludesPredecessors(
+  history: RememberedDirectory | undefined,
+  directoryId: string | undefined,
+): boolean {
+  if (history === undefined) return false;
+  return history.directoryId === directoryId ? !isUnused(history) : isSuperseded(history);
 }
 
 /** Ids of the directory and of those before it, the newest last. */

@@ -426,8 +426,7 @@ function failureOf({ mayBeDecided, failures }: Attempt): KvError {
 /**
  * The number of voters that responded with a different data directory than the one registered for their vote. Those
  * votes can never be cast again, so `votesNeeded` lowers the quorum. With 4 voters and 1 lost, 2 of the other 3 are
- * enough, because they intersect every earlier majority. If too few are left for that, all of them must agree. That
- * cannot split the cluster, but it loses a change that only the lost directories had accepted.
+ * enough, because they intersect every earlier majority.
  *
  * A new directory that `claims` the vote is not lost. It votes without the old one's promises, a risk that the operator
  * took with `--accept-data-loss`.

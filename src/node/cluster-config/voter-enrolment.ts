@@ -20,6 +20,7 @@ interface VoterEnrolmentModules extends BaseModules {
   readonly membership: Pick<Membership, "addressOf" | "nodeInfoOf">;
   /** Whether the member is responding, or is this node. */
   readonly isUp: (member: NodeId) => boolean;
+  readonly probation: { readonly isActive: boolean };
   readonly store: Pick<Store, "directory" | "put">;
 }
 
@@ -56,6 +57,7 @@ export class VoterEnrolment extends Worker {
     // that is behind may have an outdated configuration. A directory that has lost data must get its new id first.
     if (voters === undefined || configManager.isBehind || directory.isAwaitingNewId)
       return undefined;
+    if (this.#modules.probation.isActive) return undefined;
     // `claims`: an operator has let this directory take over the vote of a lost one, with `--accept-data-loss`.
     const { claims, state } = directory;
     const { directoryId } = state;

@@ -206,8 +206,8 @@ export class ConfigLease {
   }
 
   /**
-   * A majority of the voters. If some have lost their disks it is fewer, but still overlaps every earlier majority, or
-   * else is all that remain: two of four voters if one is lost.
+   * A majority of the voters. If some have lost their disks it is fewer, but still overlaps every earlier majority:
+   * two of four voters if one is lost.
    */
   #quorumOf(voters: ReadonlyMap<NodeId, string>): number {
     const { members, self } = this.#modules;

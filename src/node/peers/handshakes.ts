@@ -19,7 +19,7 @@ interface HandshakesModules {
     "current" | "hasClusterConfig" | "otherClusterDirectoryOf"
   >;
   readonly membership: Pick<Membership, "has" | "nodeInfoOf">;
-  readonly resync: Pick<Resync, "remembered">;
+  readonly resync: Pick<Resync, "consent" | "remembered">;
   readonly store: Pick<Store, "directory">;
   /** The zone that this node was started with. */
   readonly zone: string | undefined;
@@ -48,6 +48,7 @@ export class Handshakes {
       // The cluster's identity. It has none until it is finalised, which ends the option of a downgrade.
       identity: configManager.current.finalisation?.identity,
       directoryId: directory.state.directoryId,
+      acceptsDataLoss: this.#modules.resync.consent.isSet,
       remembered: this.#remembered(peer),
       // Whether the peer stores data of this cluster, as opposed to being only invited to join.
       established: configManager.current.layout.isEstablished(peer),

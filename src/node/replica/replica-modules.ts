@@ -27,6 +27,7 @@ export interface ReplicaModules extends StoreRecords {
    * back, so the replica `refuses` to read that bucket. `refusesAny` cheaply tells whether there is any.
    */
   readonly soleCopies: { readonly refusesAny: boolean; refuses(bucket: BucketName): boolean };
+  readonly probation: { readonly isActive: boolean };
   /** Called for each key that is read, written or voted on, so that background work can yield to clients. */
   readonly onRequest: () => void;
   /** The write history: the write ids that no longer fit into their records, by which retries are still recognised. */

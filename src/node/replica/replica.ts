@@ -59,8 +59,8 @@ const GROUP_RESPONSE_BYTES_MAX = 1024 * 1024;
  * Invariant: the replica reads and votes only for partitions that are in sync. A quorum works because each replica
  * remembers what it acknowledged. If n1 acknowledged a write with n2, lost its disk, and then reported the key as
  * absent, a read of n1 and n3 would miss the write. A partition can turn out to be out of sync at any moment, so this
- * is checked both before and after the storage is used. Plain writes are accepted regardless, because they only add
- * data.
+ * is checked both before and after the storage is used. Plain writes are accepted, except on `Probation`,
+ * because they only add data.
  *
  * The write fence is the timestamp up to which ballots are rejected here, and client writes in the commit queue.
  * Tombstone GC raises it, and later collects tombstones up to the GC watermark, which follows the fence. A register is
@@ -184,6 +184,7 @@ export class Replica implements PeerHandler {
   ): void {
     // Counts the load, so that background work can yield to clients.
     this.#modules.onRequest();
+    if (this.#modules.probation.isActive) return onResponse(RESYNCHRONISING);
     // During a resync or a rebalance, the local `siblings` record may be from an old disk. Say that the other replicas
     // have had every version up to 100 (`staleUpTo`), and the incoming record lacks a local value from 90. They have
     // deleted that value and collected its tombstone, so `correctsUpTo` tells the commit to drop it before the merge.

@@ -68,6 +68,7 @@ export interface MissingPartitions {
 
 export type CopierModules = PageCopierModules &
   LocalOnlyKeysModules & {
+    readonly isOnProbation?: () => boolean;
     readonly isResponding: (peer: NodeId) => boolean;
     /** The peer reports that it is out of sync. */
     readonly isResyncing: (peer: NodeId) => boolean;
@@ -159,6 +160,7 @@ export class Copier extends Worker {
 
   /** Called when there may be something to copy. A run that is in progress or scheduled finds it by itself. */
   override wake(): void {
+    if (this.#modules.isOnProbation?.() === true) return;
     if (!this.isPending && this.#modules.missingPartitions.checkToCopy().length > 0) super.wake();
   }
 

@@ -4,7 +4,8 @@ import type {
   HeartbeatResponse,
   RememberedDirectory,
 } from "../../core/messages/heartbeat.ts";
-import { updatedHistory } from "../../core/resync/directory-history.ts";
+import { isKnownTo, type NodeInfo } from "../../core/releases/features.ts";
+import { isSuperseded, isUnused, updatedHistory } from "../../core/resync/directory-history.ts";
 import type { BaseModules } from "../../ports/base-modules.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
@@ -14,7 +15,8 @@ import { metaKey, encodeMeta, decodeMeta } from "../store/meta.ts";
 /** How often a peer's advancing commit position is stored. A new directory id or start epoch is stored immediately. */
 const PERSIST_EVERY_MS = 5_000;
 
-interface PeerDirectoriesModules extends BaseModules {
+export interface PeerDirectoriesModules extends BaseModules {
+  readonly nodeInfoOf: (peer: NodeId) => NodeInfo | undefined;
   /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
 }
@@ -73,16 +75,22 @@ export class PeerDirectories {
   }
 
   remembered(peer: NodeId): RememberedDirectory | undefined {
-    return this.#known.get(peer)?.state;
+    const state = this.#known.get(peer)?.state;
+    if (state?.hadConsent !== true) return state;
+    return { ...state, hadConsent: isKnownTo(this.#modules.nodeInfoOf(peer), "single-consent") };
   }
 
   onHeartbeatResponse(peer: NodeId, response: HeartbeatResponse): void {
     const now = this.#modules.clock.now();
     const known = this.#known.get(peer);
-    const state = updatedHistory(known?.state, response);
-    if (known === undefined || isOtherRun(known.state, state)) {
-      // A new directory id or start epoch. The peer relies on it being durable, so it enters `#known`, from where it is
-      // reported back, only once `#persist` has stored it.
+    let state = updatedHistory(known?.state, response);
+    const info = this.#modules.nodeInfoOf(peer);
+    const hadConsent = info?.acceptsDataLoss === true || undefined;
+    const isRunning = info !== undefined && !isOtherRun(state, response.directory);
+    if (isRunning && state.hadConsent !== hadConsent) state = { ...state, hadConsent };
+    if (known === undefined || isMilestone(known.state, state)) {
+      // The peer relies on it being durable, so it enters `#known`, from where it is reported back, only once
+      // `#persist` has stored it.
       void this.#persist(peer, state, now);
       return;
     }
@@ -116,7 +124,7 @@ export class PeerDirectories {
       await this.#modules.put({ key, value: encodeMeta(key, state) });
       const known = this.#known.get(peer);
       // The peer's position may have advanced meanwhile.
-      const isSame = known !== undefined && !isOtherRun(known.state, state);
+      const isSame = known !== undefined && !isMilestone(known.state, state);
       const latest = isSame ? known.state : state;
       this.#known.set(peer, { state: latest, persisted: state, persistedAt: at });
       this.#failing.delete(peer);
@@ -137,6 +145,11 @@ export class PeerDirectories {
 
 export function peerKey(peer: NodeId): Uint8Array {
   return metaKey(`peer/${peer}`);
+}
+
+/** Whether more has changed than the position: the run, or what ends a directory's `Probation`. */
+function isMilestone(a: RememberedDirectory, b: RememberedDirectory): boolean {
+  return isOtherRun(a, b) || isUnused(a) !== isUnused(b) || isSuperseded(a) !== isSuperseded(b);
 }
 
 /** A run is the time between one start of a data directory and the next. */

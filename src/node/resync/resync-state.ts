@@ -5,6 +5,7 @@ import type { Heartbeat, RememberedDirectory } from "../../core/messages/heartbe
 import {
   contradicts,
   directoryIdsOf,
+  isUnused,
   withId,
   type DirectoryProgress,
 } from "../../core/resync/directory-history.ts";
@@ -41,6 +42,8 @@ export interface ResyncStateModules {
   readonly clusterConfig: () => ClusterConfig;
   /** Whether a peer has a newer cluster configuration than this node. */
   readonly isBehind: () => boolean;
+  /** Called when a new directory turns out to replace an earlier one, before that is stored. */
+  readonly onReplacement?: () => void;
   /** Writes metadata atomically, with fsync. */
   readonly put: (...writes: readonly StorageWrite[]) => Promise<void>;
   readonly storage: Storage;
@@ -101,7 +104,7 @@ export class ResyncState {
     // A member's vote on the cluster configuration is bound to its directory id. A new id claims that vote only if an
     // operator has accepted the loss.
     const vote = (): { readonly claims?: true } =>
-      options.acceptDataLoss || this.acceptedLoss !== undefined ? CLAIMS_VOTE : {};
+      this.acceptedLoss === undefined ? {} : CLAIMS_VOTE;
     this.#writer = new ResyncEntryWriter({
       directory: { replaceId: (entries, store) => directory.replaceId(entries, store, vote()) },
       entry: () => this.#state.entry,
@@ -150,11 +153,23 @@ export class ResyncState {
         : { ...NOTHING_MISSING, predecessors };
     const accepted = { ...remaining, renamed };
     await directory.replaceId([resyncWrite(accepted)], undefined, CLAIMS_VOTE);
-    telemetry.log.warn(
-      { partitions: entry.missing.length },
-      "data loss accepted: a resync copies what the surviving replicas have; writes that none of them has are gone, and reads will not report the loss",
-    );
+    telemetry.log.warn({ partitions: entry.missing.length }, LOSS_ACCEPTED);
     return new ResyncState(options, modules, accepted);
+  }
+
+  /** Like `acceptDataLoss` in `open`, for a new directory whose `Consent` had to wait for the peers. */
+  acceptLoss(): void {
+    if (this.isFullyInSync) return this.store();
+    const { directory, telemetry } = this.#modules;
+    const acceptedLoss = { survivors: [...this.#reportingPeers] };
+    this.#apply({ kind: "loss-accepted", ownId: directory.state.directoryId, acceptedLoss });
+    this.#writer.write("new-identity");
+    telemetry.log.warn({ partitions: this.#missing.size }, LOSS_ACCEPTED);
+  }
+
+  /** Writes the entry in the background, and retries if that fails. */
+  store(): void {
+    this.#writer.write("entry");
   }
 
   /** Whether the partition is not known to be missing. `Resync.isInSync` also waits for the peers' reports. */
@@ -243,12 +258,20 @@ export class ResyncState {
     this.#onChange();
   }
 
-  /** The partitions whose copy under the configuration `before` may have omitted a bucket or a source. */
+  /**
+   * The partitions whose copy under the configuration `before` may have omitted a bucket or a source. If `before` lists
+   * this directory as a voter, later buckets are younger than it, so the lost one acknowledged none of their writes.
+   * Otherwise `before` may be stale, and a bucket that seems new may be old.
+   */
   #outdatedSince(before: ClusterConfig): readonly number[] {
-    const after = this.#configuration;
-    const partitions = allPartitions(after);
-    if ([...after.buckets.keys()].some((name) => !before.buckets.has(name))) return partitions;
     const node = this.#options.id;
+    const { directory } = this.#modules.directory.voter;
+    const isEnrolled = directory !== undefined && before.voters?.get(node) === directory;
+    const all = this.#configuration.buckets;
+    const buckets = new Map([...all].filter(([name]) => before.buckets.has(name)));
+    const after = { ...this.#configuration, buckets };
+    const partitions = allPartitions(after);
+    if (buckets.size < all.size && !isEnrolled) return partitions;
     return partitions.filter((partition) => !coversCopy({ partition, node }, before, after));
   }
 
@@ -297,6 +320,9 @@ export class ResyncState {
   #isContradictedBy(remembered: RememberedDirectory): boolean {
     const { state, runs } = this.#modules.directory;
     const local = this.#progressUnderOldId(remembered) ?? { ...state, runs };
+    // A peer that started without its disk may know only the directory on which this node did the same.
+    const isInterim = remembered.directoryId !== local.directoryId && isUnused(remembered);
+    if (isInterim && !awaitsConfirmation(this.#state)) return false;
     return contradicts(remembered, local, this.#state.entry.predecessors);
   }
 
@@ -315,8 +341,10 @@ export class ResyncState {
     const own = directory.state;
     const before = this.#state;
     // The resync may skip dead peers if `--accept-data-loss` was given at this start, or replaced the remembered id.
+    // It does not count if the lost run had it too.
     const isAccepted =
-      this.#options.acceptDataLoss || this.#progressUnderOldId(remembered) !== undefined;
+      remembered.hadConsent !== true &&
+      (this.#options.acceptDataLoss || this.#progressUnderOldId(remembered) !== undefined);
     const survivors = new Set([...(this.acceptedLoss?.survivors ?? []), ...this.#reportingPeers]);
     this.#apply({
       kind: "contradicted",
@@ -325,6 +353,7 @@ export class ResyncState {
       allPartitions: allPartitions(clusterConfig()),
       acceptedLoss: isAccepted ? { survivors: [...survivors] } : undefined,
     });
+    if (awaitsConfirmation(before)) this.#modules.onReplacement?.();
     if (before.identity === "fresh") {
       // Only an unconfirmed directory learns of the loss here.
       if (awaitsConfirmation(before)) telemetry.log.warn({ peer }, DATA_MISSING);
@@ -424,5 +453,7 @@ function allPartitions({ layout }: ClusterConfig): readonly number[] {
 /** Lets the new directory id vote on the cluster configuration in place of the node's lost directory. */
 const CLAIMS_VOTE = { claims: true } as const;
 
+const LOSS_ACCEPTED =
+  "data loss accepted: a resync copies what the surviving replicas have; writes that none of them has are gone, and reads will not report the loss";
 const DATA_MISSING =
   "the data directory is missing data that this node once stored; resyncing from other replicas";

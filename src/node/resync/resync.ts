@@ -10,15 +10,24 @@ import type { ScanRequest, ScanResponse } from "../../core/messages/scan.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ResyncView } from "../../ports/node-view.ts";
 import type { MissingPartitions } from "./copier.ts";
-import { PeerDirectories } from "./peer-directories.ts";
+import { Consent } from "./consent.ts";
+import { PeerDirectories, type PeerDirectoriesModules } from "./peer-directories.ts";
+import { Probation, type ProbationModules } from "./probation.ts";
 import { ScanServer, type ScanServerModules } from "./scan-server.ts";
 import { SoleCopies } from "./sole-copies.ts";
-import { ResyncState, type ResyncStateModules, type ResyncStateOptions } from "./resync-state.ts";
+import { ResyncState, type ResyncStateOptions } from "./resync-state.ts";
 
 /** How long a starting node waits for its peers' reports (see {@link Resync}) before it assumes that they are down. */
 export const PEER_REPORTS_MS_MAX = 2_000;
 
-type ResyncModules = ResyncStateModules & Omit<ScanServerModules, "isInSync">;
+type ResyncModules = ProbationModules &
+  PeerDirectoriesModules &
+  Omit<ScanServerModules, "isInSync">;
+
+interface ResyncParts extends Pick<Resync, "consent" | "probation" | "soleCopies"> {
+  readonly peerDirectories: PeerDirectories;
+  readonly resyncState: ResyncState;
+}
 
 /**
  * Detects whether this node's data directory is missing acknowledged writes, and keeps the replica from serving reads
@@ -27,8 +36,8 @@ type ResyncModules = ResyncStateModules & Omit<ScanServerModules, "isInSync">;
  * What must hold: once a loss is detected, the replica counts in no read quorum and no timestamp query quorum. To a
  * coordinator, a lost key looks like one that was never written. Take N = 3 and R = W = 2: n1 and n2 acknowledge a
  * write that n3 misses, and n1 restarts on an empty disk. If n1 served reads, n1 and n3 would agree that the key does
- * not exist. So n1 refuses reads of a partition until it has copied that partition. It still accepts writes, which are
- * as durable on its new disk as anywhere.
+ * not exist. So n1 refuses reads of a partition until it has copied that partition. After its `Probation` it accepts
+ * writes, which are as durable on its new disk as anywhere.
  *
  * A node cannot detect its own data loss, because a restored disk looks like an intact one. So each peer remembers the
  * most advanced state of this node's data directory that it has seen (`PeerDirectories`), and reports it in its
@@ -58,6 +67,8 @@ type ResyncModules = ResyncStateModules & Omit<ScanServerModules, "isInSync">;
 export class Resync {
   /** The buckets that this node refuses because it is their only replica, and may have lost some of their writes. */
   readonly soleCopies: SoleCopies;
+  readonly consent: Consent;
+  readonly probation: Probation;
   readonly #modules: ResyncModules;
   readonly #peerDirectories: PeerDirectories;
   readonly #resyncState: ResyncState;
@@ -67,15 +78,14 @@ export class Resync {
   #onMissing = (): void => {};
   #startupCheckWaiters: (() => void)[] = [];
 
-  private constructor(
-    modules: ResyncModules,
-    parts: { peerDirectories: PeerDirectories; resyncState: ResyncState; soleCopies: SoleCopies },
-  ) {
+  private constructor(modules: ResyncModules, parts: ResyncParts) {
     this.#modules = modules;
     this.#openedAt = modules.clock.now();
     this.#peerDirectories = parts.peerDirectories;
     this.#resyncState = parts.resyncState;
     this.soleCopies = parts.soleCopies;
+    this.consent = parts.consent;
+    this.probation = parts.probation;
     this.#scans = new ScanServer({
       ...modules,
       // A rebalance must not copy a refused bucket from here: the new replica would serve it with its writes missing.
@@ -87,9 +97,19 @@ export class Resync {
   static async open(options: ResyncStateOptions, modules: ResyncModules): Promise<Resync> {
     const peers = modules.clusterConfig().layout.others(options.id);
     const peerDirectories = await PeerDirectories.open(peers, modules);
-    const resyncState = await ResyncState.open(options, modules);
-    const soleCopies = await SoleCopies.open(options, modules);
-    return new Resync(modules, { peerDirectories, resyncState, soleCopies });
+    const consent = await Consent.open(options, modules);
+    const effective = { id: options.id, acceptDataLoss: consent.isGiven };
+    const soleCopies = await SoleCopies.open(effective, modules);
+    // A salvage has recorded by itself whether it lost anything.
+    const { isSalvaged } = modules.directory;
+    const resyncState = await ResyncState.open(effective, {
+      ...modules,
+      ...(!isSalvaged && { onReplacement: () => soleCopies.suspect() }),
+      put: (...writes) => modules.put(...writes, ...soleCopies.writes, ...consent.writes),
+    });
+    if (consent.isSet) await modules.put(...consent.writes);
+    const probation = new Probation(options.id, resyncState, modules);
+    return new Resync(modules, { consent, peerDirectories, probation, resyncState, soleCopies });
   }
 
   /** Calls `onMissing` whenever there may be more partitions to copy from other replicas. */
@@ -157,7 +177,13 @@ export class Resync {
       node,
       what: "its report on whether this node had an earlier data directory",
     }));
-    return { cause, partitions: missing.size, awaited };
+    return { cause, partitions: missing.size, awaited: [...awaited, ...this.probation.awaited] };
+  }
+
+  /** The state of the data directory, as heartbeats report it. */
+  get reportedDirectory(): DirectoryState {
+    const { state } = this.#modules.directory;
+    return this.probation.isWaiting ? { ...state, position: 0 } : state;
   }
 
   /** What this node remembers of the peer's data directory, to report to that peer. */
@@ -175,15 +201,26 @@ export class Resync {
 
   onHeartbeatResponse(peer: NodeId, response: HeartbeatResponse): void {
     this.#peerDirectories.onHeartbeatResponse(peer, response);
+    this.consent.onHeartbeatResponse(peer, response);
   }
 
   onHeartbeatRequest(heartbeat: Heartbeat): void {
     this.#resyncState.onHeartbeatRequest(heartbeat);
+    if (this.consent.decide(heartbeat, this.#resyncState)) this.#onConsentDecided();
+    this.probation.onHeartbeatRequest(heartbeat);
+  }
+
+  #onConsentDecided(): void {
+    if (this.consent.isGiven) {
+      this.soleCopies.accept();
+      this.#resyncState.acceptLoss();
+    } else this.#resyncState.store();
   }
 
   /** Called when the cluster configuration has changed. */
   onConfig(): void {
     this.soleCopies.onConfig();
+    this.probation.review();
     this.#resyncState.onConfig();
   }
 

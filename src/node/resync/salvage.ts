@@ -17,7 +17,7 @@ import {
 } from "../../ports/storage.ts";
 import { salvageClusterConfig } from "../store/stored-config.ts";
 import { Directory } from "../store/directory.ts";
-import { metaKey, decodeMeta } from "../store/meta.ts";
+import { CONSENT_KEY, metaKey, decodeMeta } from "../store/meta.ts";
 import { isDirectoryState } from "./directory-state.ts";
 import { LOSS_KEY, lossWrite } from "./sole-copies.ts";
 
@@ -79,8 +79,11 @@ export async function salvageDatabase({
   const count = { kept: 0, damaged: 0, gaps: 0 };
   const lease = await Directory.leaseOf(from);
   const clusterConfig = await salvageClusterConfig(from);
+  // An `--accept-data-loss` from before the corruption must not cover it.
+  const [consent] = await from.getMany([CONSENT_KEY]).catch(() => []);
   const entries = [
     lossWrite(),
+    ...(consent === undefined ? [] : [{ key: CONSENT_KEY, value: consent }]),
     ...(lease === undefined ? [] : [Directory.leaseWrite(lease)]),
     ...(clusterConfig === undefined ? [] : [clusterConfig]),
   ];

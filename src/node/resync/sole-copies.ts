@@ -27,8 +27,8 @@ export function lossWrite(): StorageWrite {
 }
 
 /**
- * Tracks the buckets whose only replica is this node, after a salvage (a copy of what was intact in its corrupt
- * database) may have lost writes. No resync can restore those writes, and a read would silently return an old value or
+ * Tracks the buckets whose only replica is this node, after a salvage, or a start on an empty data directory in place
+ * of an earlier one, may have lost writes. No resync can restore those writes, and a read would silently return an old value or
  * none. So the replica refuses these buckets until an operator starts it with `--accept-data-loss`.
  *
  * The entry `LOSS_KEY` has two stages:
@@ -50,6 +50,8 @@ export class SoleCopies {
   /** `#loss.refusedBuckets` as a set. */
   #refused: ReadonlySet<BucketName>;
   #isAssessed: boolean;
+  /** `suspect` or `accept` was called. */
+  #hasChanged = false;
 
   private constructor(
     self: NodeId,
@@ -84,6 +86,27 @@ export class SoleCopies {
     // An unassessed loss is logged by `#review` instead, once it is assessed.
     if (isAssessed || acceptDataLoss) copies.#logLoss();
     return copies;
+  }
+
+  /** Called when a new data directory turns out to replace an earlier one. */
+  suspect(): void {
+    this.#hasChanged = true;
+    this.#isAssessed = false;
+    this.onConfig();
+  }
+
+  /** Like `acceptDataLoss` in `open`. The caller stores `writes`. */
+  accept(): void {
+    this.#hasChanged = true;
+    this.#isAssessed = true;
+    this.#loss = { ...this.#loss, refusedBuckets: [] };
+    this.onConfig();
+  }
+
+  /** Stored with each step of the resync, so that no partition is in sync on disk without its refusals. */
+  get writes(): readonly StorageWrite[] {
+    if (!this.#hasChanged) return [];
+    return [this.#isAssessed ? assessedLossWrite(this.#loss) : lossWrite()];
   }
 
   /** undefined if nothing needs an operator. */
@@ -164,7 +187,7 @@ export class SoleCopies {
     if (isEmpty(this.#loss)) return;
     this.#modules.telemetry.log.error(
       { ...this.#loss },
-      "a salvage may have lost data that no other replica has; `kv status` says what to do",
+      "this node may have lost data that no other replica has; `kv status` says what to do",
     );
   }
 }

@@ -66,6 +66,8 @@ export type ResyncEvent =
    * and the resync must copy from it.
    */
   | { readonly kind: "survivor-found"; readonly peer: string }
+  /** `--accept-data-loss` has turned out to count. The directory gives up `ownId` for one that claims the vote. */
+  | { readonly kind: "loss-accepted"; readonly ownId: string; readonly acceptedLoss: AcceptedLoss }
   | Contradiction;
 
 /** A peer remembers a different or a more advanced data directory of this node, which proves a data loss. */
@@ -103,6 +105,11 @@ export function nextState(state: MachineState, event: ResyncEvent): MachineState
     case "survivor-found": {
       const survivors = [...(entry.acceptedLoss?.survivors ?? []), event.peer];
       return withEntry(state, { ...entry, acceptedLoss: { survivors } });
+    }
+    case "loss-accepted": {
+      const { acceptedLoss, ownId } = event;
+      const predecessors = withId(entry.predecessors, ownId);
+      return withEntry(state, { ...entry, cause: "lost", predecessors, acceptedLoss });
     }
     case "copies-outdated": {
       const partitions = new Set([...entry.missing, ...event.partitions]);

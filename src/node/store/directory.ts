@@ -109,6 +109,8 @@ export class Directory {
   readonly lease: HlcTimestamp;
   /** This start created the data directory. */
   readonly isNew: boolean;
+  /** This start created it from the records of a corrupt database. */
+  readonly isSalvaged: boolean;
   readonly #modules: DirectoryModules;
   /** Writes directly to the storage. Use only while nothing else writes to it. */
   readonly #writeDirectly: WriteDurably = (writes) =>
@@ -123,7 +125,7 @@ export class Directory {
 
   private constructor(
     modules: DirectoryModules,
-    found: { identity: Identity; lease: HlcTimestamp; position: number; isNew: boolean },
+    found: { identity: Identity; lease: HlcTimestamp; position: number; start: Start },
   ) {
     this.#modules = modules;
     this.#identity = found.identity;
@@ -131,7 +133,8 @@ export class Directory {
     this.#format = found.identity.format;
     this.#position = found.position;
     this.lease = found.lease;
-    this.isNew = found.isNew;
+    this.isNew = found.start !== "continued";
+    this.isSalvaged = found.start === "salvaged";
   }
 
   /**
@@ -189,7 +192,7 @@ export class Directory {
     if (start === "salvaged" || wereTreesIgnored) writes.push(STALE_TREES);
     // Uses fsync, because a new database fails to open if it loses power before its first synced write.
     await storage.batch(writes, { sync: true });
-    return new Directory(modules, { identity, lease, position, isNew });
+    return new Directory(modules, { identity, lease, position, start });
   }
 
   /**

@@ -11,6 +11,9 @@ const KIND_META = "m";
 /** The key range of the node's metadata entries. */
 export const META_RANGE = { after: utf8(KIND_META), before: utf8("n") };
 
+/** Present if the node's last start had `--accept-data-loss`: `resync/consent.ts`. */
+export const CONSENT_KEY = metaKey("consent");
+
 /** The storage key of a metadata entry. No record key has this prefix. */
 export function metaKey(name: string): Uint8Array {
   return utf8(`${KIND_META}${name}`);

@@ -15,6 +15,7 @@ import type { CurrentConfig } from "./current-config.ts";
 import { Directory } from "./directory.ts";
 import { GcWatermark } from "./gc-watermark.ts";
 import { LeaseTimers } from "./leases/lease-timers.ts";
+import { CONSENT_KEY } from "./meta.ts";
 import { Quarantine } from "./quarantine.ts";
 import { RecordCache } from "./record-cache.ts";
 import { SpaceWatch, type SpaceWatchOptions } from "./space-watch.ts";
@@ -261,6 +262,7 @@ async function openDirectory(
   // `Directory.open` refuses a directory with records that were placed under another layout, because its keys would not
   // be found. After a rebalance that difference is expected: the directory may still record the previous one.
   const hasRebalanced = layout.epoch.number > FIRST_EPOCH_NUMBER;
+  const hasConsent = acceptDataLoss && (await storage.getMany([CONSENT_KEY]))[0] === undefined;
   const directory = await Directory.open(
     { clusterId, nodeId: id },
     {
@@ -268,7 +270,7 @@ async function openDirectory(
       storage,
       rng,
       layout,
-      acceptLayout: acceptDataLoss || hasRebalanced,
+      acceptLayout: hasConsent || hasRebalanced,
       isFinal: finalisation !== undefined,
       firstEntries: firstEntries(beforeOpen.clusterConfig),
     },

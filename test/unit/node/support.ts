@@ -112,6 +112,7 @@ export class ReplicaHarness {
     store.start();
     const replica = new Replica(options, {
       staleUpTo: () => undefined,
+      probation: { isActive: false },
       soleCopies: { refusesAny: false, refuses: () => false },
       onRequest: () => {},
       cache: store.cache,

@@ -198,7 +198,7 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "{{ $labels.instance }} salvaged the only copy of some buckets; their requests fail until an operator acts"
+          summary: "{{ $labels.instance }} lost or salvaged the only copy of some buckets; their requests fail until an operator acts"
           runbook_url: docs/runbooks/KvDataLoss.md
       - alert: KvQuarantineNotEmpty
         expr: kv_quarantined_records > 0

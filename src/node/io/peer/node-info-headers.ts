@@ -9,6 +9,7 @@ const FEATURES = "kv-peer-features";
 const SINCE = "kv-peer-since";
 const IDENTITY = "kv-peer-identity";
 const DIRECTORY = "kv-peer-directory";
+const ACCEPTS_DATA_LOSS = "kv-peer-accepts-data-loss";
 const ZONE = "kv-peer-zone";
 const ROLE = "kv-peer-role";
 const REMEMBERED = "kv-peer-remembered";
@@ -29,6 +30,7 @@ export function nodeInfoHeaders(sent: NodeInfo | undefined): Record<string, stri
     [SINCE]: String(since),
     ...(identity !== undefined && { [IDENTITY]: identity }),
     ...(directoryId !== undefined && { [DIRECTORY]: directoryId }),
+    ...(sent.acceptsDataLoss === true && { [ACCEPTS_DATA_LOSS]: "true" }),
     ...(zone !== undefined && { [ZONE]: zone }),
     ...(role !== undefined && { [ROLE]: role }),
     ...(remembered !== undefined && { [REMEMBERED]: remembered.join() }),
@@ -48,6 +50,7 @@ export function nodeInfoIn(headers: Headers): NodeInfo | undefined {
     since: Number(since),
     identity: matching(headers[IDENTITY], /^[0-9a-f]{16}$/),
     directoryId: matching(headers[DIRECTORY], /^[0-9a-f]{16}$/),
+    ...(headers[ACCEPTS_DATA_LOSS] === "true" && { acceptsDataLoss: true }),
     zone: matching(headers[ZONE], /^[a-zA-Z0-9][\w.-]{0,62}$/),
     ...(headers[ROLE] === "coordinator" && { role: "coordinator" }),
     remembered: matching(headers[REMEMBERED], /^[0-9a-f]{16}(,[0-9a-f]{16}){0,63}$/)?.split(","),

@@ -264,8 +264,15 @@ test("a configuration change restarts a resync only if it affects partition owne
     await change({ kind: "put", name, properties: { ttlSeconds: 60 }, expect: "present" }),
   ).toBe(56);
   expect(resyncState.generation).toBe(generation);
-  // A new bucket changes what the node must store, so the resync starts over in a new `generation`.
+  // The lost directory may have known this bucket, so the resync starts over in a new `generation`.
   const other = parseBucketName("other");
   expect(await change({ kind: "put", name: other, properties: {}, expect: "absent" })).toBe(256);
   expect(resyncState.generation).toBeGreaterThan(generation);
+  // It cannot have known one that is created after this directory got its vote.
+  await change({ ...addVoter, id: N1, directory: directory.state.directoryId, claims: true });
+  await resyncState.copied(0, resyncState.generation);
+  const later = parseBucketName("later");
+  expect(await change({ kind: "put", name: later, properties: { n: 5 }, expect: "absent" })).toBe(
+    255,
+  );
 });

@@ -46,6 +46,16 @@ function lossOf({ node }: VirtualNode): unknown {
   return node?.memberStatus?.salvageLoss;
 }
 
+test("an option that was set before the salvage does not accept its loss", async () => {
+  const cluster = await VirtualCluster.open({ nodes: 1 });
+  const n1 = cluster.node(1);
+  await cluster.run(n1.put("k", "v"));
+  await restart(cluster, n1, true);
+  await salvage(n1);
+  await restart(cluster, n1, true);
+  await expect(cluster.run(n1.get("k"))).rejects.toThrow(CAUSE);
+});
+
 test.each(["lww", "siblings", "strong"] as const)(
   "a salvaged single node refuses a %s bucket, also after a restart, until the loss is accepted",
   async (mode) => {
