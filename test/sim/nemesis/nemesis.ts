@@ -3,6 +3,7 @@ import { VALUE_RANGE } from "../../../src/core/value-key.ts";
 import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
 import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { directoryIdOn, hasLaterPosition } from "../world/directory-entries.ts";
+import { injectAbsentDisks } from "./absent-disks.ts";
 import { flap, swizzleClog } from "./link-faults.ts";
 import { injectLongPauses } from "./long-pauses.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
@@ -46,6 +47,8 @@ export class Nemesis {
       for (const machine of world.machines) machine.wallOffsetMs = this.#usualOffsetMs(this.#rng);
     }
     if (world.scenario.faults.includes("long-pause")) injectLongPauses(world);
+    if (world.scenario.faults.includes("unmount"))
+      injectAbsentDisks(world, () => mayLoseADisk(world));
     this.#next();
   }
 
@@ -289,13 +292,13 @@ const ACTIONS: Partial<Record<FaultKind, (strike: FaultContext) => void>> = {
 
 /** Whether one more disk may be lost now: acknowledged writes survive the loss of W − 1. */
 export function mayLoseADisk(
-  { diskRolledBack, now, scenario }: World,
+  { diskRolledBack, now, scenario, wereDisksAbsent }: World,
   { others }: { others: "whole" | "being copied" } = { others: "whole" },
 ): boolean {
   const { faults, w, weakShare } = scenario;
   // A rolled-back node does not know at first that it is missing data, so there is no way to tell
   // when it is in sync.
-  if (diskRolledBack) return false;
+  if (diskRolledBack || wereDisksAbsent) return false;
   // The data of dead members is still being copied from the others.
   if (now.clusterConfig.layout.transfer?.dead !== undefined) return false;
   if (w < 2 || weakShare > 0 || faults.includes("bit-rot") || faults.includes("swap")) return false;

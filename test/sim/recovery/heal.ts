@@ -1,11 +1,14 @@
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../src/core/ids.ts";
+import { votesNeeded } from "../../../src/core/layout/voters.ts";
 import { recordKey } from "../../../src/core/record-key.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
 import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
+import { mountDisk } from "../nemesis/absent-disks.ts";
 import { DISK_BYTES } from "../nemesis/nemesis.ts";
 import { hasClockGuard, isStrong, keysOf } from "../scenario/scenario.ts";
+import { directoryIdOn } from "../world/directory-entries.ts";
 import type { World } from "../world/world.ts";
 
 /** Limit in virtual time: a cluster that takes longer is considered unable to recover. */
@@ -40,6 +43,7 @@ export async function heal(world: World): Promise<void> {
   world.endFaults();
   for (const a of world.machines) {
     a.resume();
+    mountDisk(world, a);
     a.disk.fail("batch", { times: 0 });
     a.disk.capacityBytes = DISK_BYTES;
     if (hasClockGuard(world.scenario)) a.wallOffsetMs = 0;
@@ -53,7 +57,23 @@ export async function heal(world: World): Promise<void> {
     }
   }
   await quiesce(world);
+  if (!world.wereDisksAbsent) replaceLostVoters(world);
   await world.time.runUntil(() => isHealed(world), { withinMs: HEAL_MS_MAX });
+}
+
+/** With W = N, the data survives the loss of most disks, but only an operator can restore a majority of the voters. */
+function replaceLostVoters({ now: { clusterConfig, members }, sometimes }: World): void {
+  const { voters } = clusterConfig;
+  if (voters === undefined) return;
+  const lost = members.filter(
+    ({ disk, id }) => voters.has(id) && voters.get(id) !== directoryIdOn(disk),
+  );
+  if (voters.size - lost.length >= votesNeeded(voters, lost.length)) return;
+  sometimes.note("an operator replaced lost voters");
+  for (const machine of lost) {
+    machine.kill();
+    machine.start({ acceptDataLoss: true });
+  }
 }
 
 /**

@@ -69,6 +69,8 @@ export type FaultKind =
   | (typeof FAULT_KINDS | typeof NODE_FAULT_KINDS | typeof LINK_FAULT_KINDS)[number]
   /** All wall clocks jump by the same amount, and are corrected later. Only for counters and locks. */
   | "jump-all"
+  /** Some members start before their disks are mounted, and later restart on them. */
+  | "unmount"
   /** One process after another is paused for longer than any request's timeout. Only in runs about retries. */
   | "long-pause";
 

@@ -203,7 +203,9 @@ const BATCHES_WITH = { upgrade: 1 / 8, coordinators: 1 / 3, buckets: 1 / 8, sess
 
 /** Share of the runs with the sessions workload on lww buckets. */
 const SESSION_TOKENS_SHARE = 1 / 2;
-const DISK_LOSSES: readonly FaultKind[] = ["bit-rot", "swap", "wipe", "rollback"];
+const DISK_LOSSES: readonly FaultKind[] = ["bit-rot", "swap", "wipe", "rollback", "unmount"];
+/** Share of the runs whose workload the seed chooses, and that can afford to lose a disk. */
+const UNMOUNTS_SHARE = 1 / 2;
 
 /** Whether the clock guard is on, so that nodes must report unsafe clocks. */
 export function hasClockGuard({ clockOffsetMaxMs }: Scenario): boolean {
@@ -258,6 +260,31 @@ export function generateScenario(
   rng: SeededRng,
   wanted: ScenarioConstraints = {},
 ): Scenario {
+  if (wanted.workload === "unmounts") {
+    // Terminates because many scenarios qualify.
+    for (let draw = 0; ; draw++) {
+      const drawn = generateWanted(seed, rng.fork(`draw ${draw}`), { mode: wanted.mode });
+      if (canUnmount(drawn)) return withUnmounts(drawn);
+    }
+  }
+  const scenario = generateWanted(seed, rng, wanted);
+  const isDrawn = wanted.workload === undefined && rng.fork("unmounts").fraction() < UNMOUNTS_SHARE;
+  return isDrawn && canUnmount(scenario) ? withUnmounts(scenario) : scenario;
+}
+
+/** An interim directory is a disk that gets lost, so every write must be on another one. Release 0.8.0 does not heal. */
+function canUnmount({ faults, upgrade, w, weakShare }: Scenario): boolean {
+  const hasOtherLoss = faults.includes("bit-rot") || faults.includes("swap");
+  return w >= 2 && weakShare === 0 && upgrade === undefined && !hasOtherLoss;
+}
+
+/** Makes the run slow enough for the clients to outlast the fault. */
+function withUnmounts(scenario: Scenario): Scenario {
+  const { faults, thinkMsMax } = scenario;
+  return { ...scenario, faults: [...faults, "unmount"], thinkMsMax: Math.max(100, thinkMsMax) };
+}
+
+function generateWanted(seed: string, rng: SeededRng, wanted: ScenarioConstraints): Scenario {
   if (wanted.workload === "quorums") {
     const mode = wanted.mode ?? pickOf<Mode>(rng.fork("quorums"), ["lww", "siblings"]);
     const scenario = { ...generateWithWorkload(seed, rng, { mode }), operations: 300 };

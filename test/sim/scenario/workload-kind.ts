@@ -30,6 +30,7 @@ export type WorkloadKind = (typeof WORKLOAD_KINDS)[number];
  * - rests: any workload, with pauses long enough for nodes to enter idle mode.
  * - retries: a register with hot keys, whose clients retry during long pauses and after lost responses.
  * - transactions: transactions and atomic reads on two strong buckets.
+ * - unmounts: any workload, while disks are absent at a start and return.
  * - upgrade: any workload, while machines switch between the previous and current release.
  */
 export type WantedWorkload = WorkloadKind | (typeof WANTED_KINDS)[number];
@@ -49,6 +50,7 @@ const WANTED_KINDS = [
   "rests",
   "retries",
   "transactions",
+  "unmounts",
   "upgrade",
 ] as const;
 

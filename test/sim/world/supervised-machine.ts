@@ -181,7 +181,7 @@ export class SupervisedMachine extends Machine {
     this.start();
   }
 
-  start(): void {
+  start({ acceptDataLoss = false } = {}): void {
     if (this.isUp || this.#isBroken) return;
     const program = this.#world.programs.next(this);
     if (program !== this.#program && this.lives > 0 && !this.isCoordinator) {
@@ -198,16 +198,19 @@ export class SupervisedMachine extends Machine {
     inferredLeases?.noteStarted(this.#state, this.disk.entries());
     this.disk.onStored = (key, bytes) => inferredLeases?.noteStored(this.#state, key, bytes);
     this.run(async (options, equipment) => {
-      const node = await program.open(options, {
-        ...equipment,
-        ...(scenario.valuesApart === true && { separatedBytesMin: 1 }),
-        ...(scenario.coordination && { incrementWindowMax: scenario.coordination.windowMax }),
-        clusterConfig: this.#world.initialConfigOf(this),
-        buggify: (point) => this.#world.buggify(this.id, point),
-        // As in main.ts, the process exits.
-        onStorageError: (error) =>
-          equipment.clock.soon(() => this.#fell(`storage error: ${String(error)}`)),
-      });
+      const node = await program.open(
+        { ...options, acceptDataLoss },
+        {
+          ...equipment,
+          ...(scenario.valuesApart === true && { separatedBytesMin: 1 }),
+          ...(scenario.coordination && { incrementWindowMax: scenario.coordination.windowMax }),
+          clusterConfig: this.#world.initialConfigOf(this),
+          buggify: (point) => this.#world.buggify(this.id, point),
+          // As in main.ts, the process exits.
+          onStorageError: (error) =>
+            equipment.clock.soon(() => this.#fell(`storage error: ${String(error)}`)),
+        },
+      );
       this.#opened = node;
       await this.#waitForStartupCheck(node);
       this.#world.programs.opened(this);
@@ -228,7 +231,9 @@ export class SupervisedMachine extends Machine {
     const judged = node.startupChecked().then(() => true);
     const waited = (): Promise<boolean> => sleep(this.clock, PEER_REPORTS_MS_MAX).then(() => false);
     while (!(await Promise.race([judged, waited()]))) {
-      if (!this.#world.diskRolledBack || node.memberStatus?.isMember === false) return;
+      const { diskRolledBack, scenario, wereDisksAbsent } = this.#world;
+      const isAtRisk = diskRolledBack || (wereDisksAbsent && scenario.r === 1);
+      if (!isAtRisk || node.memberStatus?.isMember === false) return;
     }
   }
 
@@ -270,6 +275,7 @@ export class SupervisedMachine extends Machine {
     this.incidents.push("an empty disk");
     this.#wasBroken = false;
     this.#joinsAgain = true;
+    this.#world.absentDisks.delete(this);
     this.disk = new MemoryDisk();
     this.start();
   }

@@ -45,6 +45,14 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     find: "return this.#resyncState.isInSync(partition) && this.hasWaitedForPeers;",
     replace: "return true;",
   },
+  "interim-directory-displaces-disk": {
+    breaks: "nodes that start without their disks invalidate them, and then wait for each other",
+    file: "src/node/resync/probation",
+    find: '#stage = "waiting";',
+    replace: '#stage = "over";',
+    workload: "unmounts",
+    seeds: 30,
+  },
   "disk-rollback-undetected": {
     breaks: "the directory history that peers keep of a node is ignored",
     file: "src/node/resync/resync-state",

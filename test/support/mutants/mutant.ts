@@ -42,6 +42,7 @@ export interface Mutant extends Edit {
     | "lone-faults"
     | "followers"
     | "transactions"
+    | "unmounts"
     | "upgrade";
   /**
    * At least one of these must detect the mutant. Default: the expectations of its schedules.
