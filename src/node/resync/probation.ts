@@ -58,7 +58,7 @@ export class Probation {
   get awaited(): ResyncView["awaited"] {
     if (!this.isActive || this.#state.cause !== "lost") return [];
     const { clusterConfig, holdsConfigLease, responseOf } = this.#modules;
-    const sources = this.#lackingSources().map((node) => {
+    const sources = [...new Set(this.#lackingSources())].map((node) => {
       const why = responseOf(node)?.resynchronising === true ? "resynchronising" : "unreachable";
       return { node, what: `a copy of its partitions: ${why}` };
     });
@@ -82,21 +82,22 @@ export class Probation {
   review(): void {
     const { holdsConfigLease, isBehind } = this.#modules;
     while (this.isActive && !isBehind() && holdsConfigLease()) {
-      if (this.#lackingSources().length > 0) return;
+      if (this.#lackingSources().next().done !== true) return;
       this.#stage = this.#stage === "waiting" ? "announced" : "over";
     }
   }
 
   /** The sources that are not ready, of the partitions that cannot do without them. */
-  #lackingSources(): readonly NodeId[] {
+  *#lackingSources(): Generator<NodeId> {
     const clusterConfig = this.#modules.clusterConfig();
     const node = this.#self;
-    const ready = new Set(clusterConfig.layout.others(node).filter((peer) => this.#isReady(peer)));
-    const sources = [...this.#state.missing].flatMap((partition) => {
+    const peers = clusterConfig.layout.others(node);
+    const ready = new Set(peers.filter((peer) => this.#isReady(peer)));
+    if (ready.size === peers.length) return;
+    for (const partition of this.#state.missing) {
       const copy = { clusterConfig, partition, node, isInbound: false };
-      return hasCopiedEnough(ready, copy) ? [] : sourcesOf(copy);
-    });
-    return [...new Set(sources)].filter((peer) => !ready.has(peer)).toSorted();
+      if (!hasCopiedEnough(ready, copy)) yield* sourcesOf(copy).filter((peer) => !ready.has(peer));
+    }
   }
 
   #isReady(peer: NodeId): boolean {

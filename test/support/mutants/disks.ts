@@ -50,6 +50,8 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     file: "src/node/resync/probation",
     find: '#stage = "waiting";',
     replace: '#stage = "over";',
+    // The cluster never recovers.
+    checkers: ["broken"],
     workload: "unmounts",
     seeds: 30,
   },

@@ -282,6 +282,9 @@ describe("a node without the newest configuration", () => {
     node.disk = new MemoryDisk();
     await cluster.run(node.start());
     // The first request arrives before any peer has responded.
+    await cluster.run(node.get("k", { bucket: CARTS }));
+    // Its own replica acknowledges writes after its probation.
+    await cluster.time.advance(1_000);
     const written = await cluster.run(node.put("k", "v", { bucket: CARTS }));
     expect(written).toMatchObject({ quorum: { needed: 3 } });
     await cluster.untilConnected();
