@@ -230,7 +230,9 @@ async function many(now: () => number, signal: AbortSignal): Promise<boolean> {
   const from = settings.from ?? freshSeed;
   const caughtBy = values["caught-by"]?.split(",");
   const caught = ({ verdict }: Failure): boolean =>
-    (verdict.kind === "broken" ? ["broken"] : checkersOf(verdict)).some((checker) => caughtBy?.includes(checker));
+    (verdict.kind === "broken" ? ["broken"] : checkersOf(verdict)).some((checker) =>
+      caughtBy?.includes(checker),
+    );
   const result = await campaign({
     from,
     seeds: settings.seeds ?? SEEDS,

@@ -49,13 +49,21 @@ describe("the advice to use --accept-data-loss", () => {
 
   test("comes after the advice to mount the disks, also if only a vote is lost", () => {
     const n1 = report("n1", awaiting("lost", "n2", "its vote: lost"));
-    expect(adviceOn(n1, report("n2"))).toMatch(/not mounted.*recovers automatically.*--accept-data-loss/);
+    expect(adviceOn(n1, report("n2"))).toMatch(
+      /not mounted.*recovers automatically.*--accept-data-loss/,
+    );
   });
 
   test("says to remove an option that is still set, which alone fails no check", () => {
     const stuck = awaiting("lost", "n3", "a copy of its partitions: unreachable");
-    expect(adviceOn(report("n1", { ...stuck, acceptsDataLoss: true }))).toContain("restart n1 without");
-    const health = assessHealth([report("n1", { acceptsDataLoss: true }), report("n2"), report("n3")]);
+    expect(adviceOn(report("n1", { ...stuck, acceptsDataLoss: true }))).toContain(
+      "restart n1 without",
+    );
+    const health = assessHealth([
+      report("n1", { acceptsDataLoss: true }),
+      report("n2"),
+      report("n3"),
+    ]);
     expect(health.problems).toEqual([]);
     expect(health.notes.join()).toContain("n1 runs with --accept-data-loss");
   });
