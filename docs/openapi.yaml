@@ -4133,7 +4133,12 @@ components:
           type: integer
         options:
           type: object
-          properties: { requestTimeoutMaxMs: { type: integer }, salvage: { type: boolean } }
+          properties:
+            {
+              requestTimeoutMaxMs: { type: integer },
+              salvage: { type: boolean },
+              acceptDataLoss: { type: boolean },
+            }
         credentials:
           description: The node's users, TLS, secret and mirror credential files, if any.
           type: object
@@ -4166,9 +4171,6 @@ components:
         stuckIntents:
           description: How many of this node's keys a transaction has held for over 10 s. Absent if there are none.
           type: integer
-        acceptsDataLoss:
-          description: Present if the node runs with `--accept-data-loss`.
-          type: boolean
         salvageLoss:
           description: Present if the node may have lost data that no other replica has. It names only buckets that the caller may use.
           type: object

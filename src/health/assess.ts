@@ -17,7 +17,7 @@ import {
   workerProblems,
 } from "./limits/stalls.ts";
 import { lowReplicationNotes } from "./low-replication.ts";
-import { consentNotes, damageProblems, resyncProblems, salvageProblems } from "./lost-data.ts";
+import { damageProblems, resyncProblems, salvageProblems } from "./lost-data.ts";
 import { dnsNotes } from "./network/dns.ts";
 import { credentialNotes, credentialProblems } from "./restart/credentials.ts";
 import { optionNotes } from "./restart/option-notes.ts";
@@ -95,7 +95,6 @@ export function assessHealth(
       ...all.flatMap(credentialNotes),
       ...optionNotes(all),
       ...coordinatorReleaseNotes(all),
-      ...consentNotes(all),
       ...mirrors.notes,
       ...quorumChangeNotes(all, newest).values(),
       ...unmirroredNotes(newest?.buckets.map(({ name }) => name) ?? [], mirrorViews),

@@ -40,7 +40,7 @@ export function resyncProblems(
 }
 
 function adviceFor(
-  { acceptsDataLoss, node }: ClusterStatus,
+  { options, node }: ClusterStatus,
   { awaited, cause }: Resync,
   statuses: readonly ClusterStatus[],
 ): string {
@@ -57,7 +57,7 @@ function adviceFor(
   }
   const lostSources = awaited.filter((one) => mayBeLost(one, statuses)).map((one) => one.node);
   if (lostSources.length === 0) return "It recovers automatically once it can copy from them.";
-  const accept = howToAccept({ acceptsDataLoss, node });
+  const accept = howToAccept(node, options);
   const loss = "this gives up the acknowledged writes that no surviving replica has";
   const down = lostSources.filter((id) => statusOf(id, statuses) === undefined).join(", ");
   if (down !== "") {
@@ -77,26 +77,10 @@ function adviceFor(
   return `Data is missing on ${names} too, so waiting does not help. If a lost data directory still exists, for example on a volume that is not mounted, restart its node on it, and the cluster recovers automatically. Only if the disks are permanently lost, or this finding remains with all of them back, ${accept}: ${loss}.`;
 }
 
-function howToAccept({
-  acceptsDataLoss,
-  node,
-}: {
-  readonly acceptsDataLoss: boolean | undefined;
-  readonly node: string;
-}): string {
-  return acceptsDataLoss === true
+function howToAccept(node: string, options: ClusterStatus["options"]): string {
+  return options?.acceptDataLoss === true
     ? `restart ${node} without --accept-data-loss, which counts only when it is newly set, and then once with --accept-data-loss true`
     : `stop ${node}, then start it once with --accept-data-loss true`;
-}
-
-/** Only a note, because a recovery is complete while the nodes still run with the option. */
-export function consentNotes(statuses: readonly ClusterStatus[]): readonly string[] {
-  return statuses
-    .filter(({ acceptsDataLoss }) => acceptsDataLoss === true)
-    .map(
-      ({ node }) =>
-        `${node} runs with --accept-data-loss, which covers no further loss: remove it from the node's options.`,
-    );
 }
 
 function statusOf(id: string, statuses: readonly ClusterStatus[]): ClusterStatus | undefined {
@@ -142,12 +126,7 @@ export function damageProblems({
 }
 
 /** Reports what a salvage or an empty data directory may have lost of buckets that have no other replica. */
-export function salvageProblems({
-  acceptsDataLoss,
-  members,
-  node,
-  salvageLoss,
-}: ClusterStatus): Problem[] {
+export function salvageProblems({ options, members, node, salvageLoss }: ClusterStatus): Problem[] {
   if (salvageLoss === undefined) return [];
   const { refusedBuckets, undefinedBuckets } = salvageLoss;
   const problems: Problem[] = undefinedBuckets.map(({ name, mode, partitionSegments }) => {
@@ -159,7 +138,7 @@ export function salvageProblems({
   });
   if (refusedBuckets.length === 0 && problems.length > 0) return problems;
   const names = refusedBuckets.map((name) => `'${name}'`).join(", ");
-  const accept = howToAccept({ acceptsDataLoss, node });
+  const accept = howToAccept(node, options);
   const restore =
     members.length === 1
       ? `To return to a backup instead, check it with \`kv backup verify\`, move the data directory aside, start ${node} on an empty one and run \`kv backup restore\`.`

@@ -17,7 +17,6 @@ const MEMBER_FIELDS = [
   "tombstoneGc",
   "arrivingBlockers",
   "salvageLoss",
-  "acceptsDataLoss",
   "stuckIntents",
   "quorumRepairs",
   "quarantinedRecords",
@@ -129,6 +128,6 @@ function constantsOf(
   config: Config,
 ): Pick<NodeView, "clockOffsetMaxMs" | "clusterId" | "id" | "options" | "role" | "version"> {
   const { clockOffsetMaxMs, clusterId, id, requestTimeoutMaxMs, role, salvage } = config;
-  const options = { requestTimeoutMaxMs, salvage };
+  const options = { requestTimeoutMaxMs, salvage, acceptDataLoss: config.acceptDataLoss };
   return { clockOffsetMaxMs, clusterId, id, options, role, version: VERSION };
 }

@@ -129,8 +129,7 @@ export class Maintenance {
     configManager.watch(() => this.quorumRepair.wake());
     this.treeExchange = createTreeExchange(options, modules);
     this.changeRecovery = new ChangeRecovery({ changes, clock, configManager, telemetry });
-    const { probation } = ownership.resync;
-    this.enrolment = new VoterEnrolment({ ...modules, self, isUp, probation });
+    this.enrolment = new VoterEnrolment({ ...modules, self, isUp });
     this.stage = new Stage({ self, configManager, ownership, membership });
     this.#hints = new Hints(options, {
       clock,

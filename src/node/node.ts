@@ -612,7 +612,6 @@ function memberStatusOf(options: NodeOptions, parts: NodeParts): MemberStatus {
     get resync() {
       return ownership.copiers.view;
     },
-    acceptsDataLoss: ownership.resync.consent.isSet,
     get salvageLoss() {
       return ownership.resync.soleCopies.loss;
     },

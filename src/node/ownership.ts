@@ -102,23 +102,10 @@ export class Ownership {
 
   static async open(options: OwnershipOptions, modules: OwnershipModules): Promise<Ownership> {
     const { clock, clusterConfig, configManager, membership, store, telemetry } = modules;
-    const { changeLog, commits, directory, watermark, quarantine, storage, stored } = store;
+    const { changeLog, commits, watermark, storage, stored } = store;
     const put = store.put.bind(store);
     const clientLoad = new ClientLoad(clock);
-    const resync = await Resync.open(options, {
-      clientLoad,
-      clock,
-      directory,
-      clusterConfig,
-      put,
-      storage,
-      telemetry,
-      isBehind: () => configManager.isBehind,
-      holdsConfigLease: () => membership.configLease.holds,
-      nodeInfoOf: (peer) => membership.nodeInfoOf(peer),
-      responseOf: (peer) => membership.responseOf(peer),
-      onDamaged: (key, reason) => quarantine.add(key, reason),
-    });
+    const resync = await openResync(options, modules, clientLoad);
     const { epochDrain, inboundTransfers, handoffCleanup } = await openTransfers(
       options,
       modules,
@@ -254,6 +241,28 @@ function confirmedDirectory(
   const hasBarriers = isFinal(clusterConfig(), FEATURES["sync-barriers"].since);
   // `voter.directory` is the id, or undefined if the directory is known to have lost data.
   return hasBarriers && resync.hasAllPeerReports ? store.directory.voter.directory : undefined;
+}
+
+function openResync(
+  options: OwnershipOptions,
+  { clock, clusterConfig, configManager, membership, store, telemetry }: OwnershipModules,
+  clientLoad: ClientLoad,
+): Promise<Resync> {
+  const { directory, quarantine, storage } = store;
+  return Resync.open(options, {
+    clientLoad,
+    clock,
+    directory,
+    clusterConfig,
+    put: store.put.bind(store),
+    storage,
+    telemetry,
+    isBehind: () => configManager.isBehind,
+    holdsConfigLease: () => membership.configLease.holds,
+    nodeInfoOf: (peer) => membership.nodeInfoOf(peer),
+    responseOf: (peer) => membership.responseOf(peer),
+    onDamaged: (key, reason) => quarantine.add(key, reason),
+  });
 }
 
 async function openTransfers(

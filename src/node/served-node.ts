@@ -109,7 +109,6 @@ export interface MemberStatus {
   readonly resync: ResyncView | undefined;
   /** undefined unless a salvage (the recovery of a corrupt store) may have lost data that no other replica has. */
   readonly salvageLoss: SalvageLoss | undefined;
-  readonly acceptsDataLoss: boolean;
   /** The HLC: no timestamp assigned so far is higher, and no later one lower. */
   readonly timestamp: number;
   /** The disk of the data directory, as last measured. */

@@ -150,15 +150,17 @@ export interface NodeView {
   readonly quarantinedRecords?: number | undefined;
   /** Also starts a new check of the files. */
   readonly credentials?: (() => CredentialStatus | undefined) | undefined;
-  readonly options?: { readonly requestTimeoutMaxMs: number; readonly salvage: boolean };
+  readonly options?: {
+    readonly requestTimeoutMaxMs: number;
+    readonly salvage: boolean;
+    readonly acceptDataLoss?: boolean;
+  };
   /** How many of its keys a transaction has held for too long. */
   readonly stuckIntents?: number | undefined;
   /** The repairs that this member runs after changes of W. */
   readonly quorumRepairs?: readonly QuorumRepairStatus[] | undefined;
   /** undefined unless a salvage has left something for an operator to decide. */
   readonly salvageLoss?: SalvageLoss | undefined;
-  /** The node runs with `--accept-data-loss`. */
-  readonly acceptsDataLoss?: boolean | undefined;
   /** The number of partitions that a rebalance is moving to this node and that are not copied yet. */
   readonly arriving: number;
   /** The members that the current stage of the rebalance is waiting for, and why. */

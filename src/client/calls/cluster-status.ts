@@ -37,7 +37,11 @@ export interface ClusterStatus {
   /** Absent if the node has no users, TLS, secret or mirror credential files. Older nodes omit it. */
   readonly credentials?: CredentialStatus;
   /** The options that `kv status` checks. Older nodes omit it. */
-  readonly options?: { readonly requestTimeoutMaxMs: number; readonly salvage: boolean };
+  readonly options?: {
+    readonly requestTimeoutMaxMs: number;
+    readonly salvage: boolean;
+    readonly acceptDataLoss?: boolean;
+  };
   /** How many of its keys a transaction has held for over 10 s; absent if there are none. */
   readonly stuckIntents?: number;
   /** The repairs that this member runs after changes of W. */
@@ -48,8 +52,6 @@ export interface ClusterStatus {
   readonly damaged?: boolean;
   /** Set if the node may have lost data that no other replica has. It names only buckets that the caller may use. */
   readonly salvageLoss?: SalvageLossStatus;
-  /** Set if the node runs with `--accept-data-loss`. */
-  readonly acceptsDataLoss?: boolean;
   /** Partitions that the last rebalance did not move, each with its preference list. Older nodes omit it. */
   readonly kept?: Readonly<Record<string, readonly string[]>>;
   /** The rebalance in progress, or null. Older nodes omit it. */

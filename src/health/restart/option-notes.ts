@@ -11,6 +11,11 @@ export function optionNotes(statuses: readonly ClusterStatus[]): readonly string
     notes.push(
       `--salvage true is set on ${salvaging}: remove it, or every start salvages the database again.`,
     );
+  const accepting = named((options) => options?.acceptDataLoss === true);
+  if (accepting !== "")
+    notes.push(
+      `--accept-data-loss true is set on ${accepting}: remove it before the next start. It covers no further loss.`,
+    );
   const limits = new Set(statuses.flatMap(({ options }) => options?.requestTimeoutMaxMs ?? []));
   const sides = [...limits].map(
     (ms) => `${ms} on ${named((it) => it?.requestTimeoutMaxMs === ms)}`,

@@ -5,6 +5,7 @@ import { nextToRetire, remainsMember, type VoterChange } from "../../core/layout
 import type { BaseModules } from "../../ports/base-modules.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Worker } from "../background/worker.ts";
+import type { Resync } from "../resync/resync.ts";
 import type { Store } from "../store/store.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 import type { ConfigManager } from "./config-manager.ts";
@@ -20,7 +21,7 @@ interface VoterEnrolmentModules extends BaseModules {
   readonly membership: Pick<Membership, "addressOf" | "nodeInfoOf">;
   /** Whether the member is responding, or is this node. */
   readonly isUp: (member: NodeId) => boolean;
-  readonly probation: { readonly isActive: boolean };
+  readonly ownership: { readonly resync: Pick<Resync, "probation"> };
   readonly store: Pick<Store, "directory" | "put">;
 }
 
@@ -57,7 +58,7 @@ export class VoterEnrolment extends Worker {
     // that is behind may have an outdated configuration. A directory that has lost data must get its new id first.
     if (voters === undefined || configManager.isBehind || directory.isAwaitingNewId)
       return undefined;
-    if (this.#modules.probation.isActive) return undefined;
+    if (this.#modules.ownership.resync.probation.isActive) return undefined;
     // `claims`: an operator has let this directory take over the vote of a lost one, with `--accept-data-loss`.
     const { claims, state } = directory;
     const { directoryId } = state;

@@ -56,16 +56,11 @@ describe("the advice to use --accept-data-loss", () => {
 
   test("says to remove an option that is still set, which alone fails no check", () => {
     const stuck = awaiting("lost", "n3", "a copy of its partitions: unreachable");
-    expect(adviceOn(report("n1", { ...stuck, acceptsDataLoss: true }))).toContain(
-      "restart n1 without",
-    );
-    const health = assessHealth([
-      report("n1", { acceptsDataLoss: true }),
-      report("n2"),
-      report("n3"),
-    ]);
+    const options = { requestTimeoutMaxMs: 30_000, salvage: false, acceptDataLoss: true };
+    expect(adviceOn(report("n1", { ...stuck, options }))).toContain("restart n1 without");
+    const health = assessHealth([report("n1", { options }), report("n2"), report("n3")]);
     expect(health.problems).toEqual([]);
-    expect(health.notes.join()).toContain("n1 runs with --accept-data-loss");
+    expect(health.notes.join()).toContain("--accept-data-loss true is set on n1");
   });
 
   test.for(["overloaded", "deadline", "stopping", "connection-lost"])(

@@ -68,7 +68,6 @@ export function clusterJson(view: NodeView): ClusterJson {
     options: view.options,
     ...(stuckIntents > 0 && { stuckIntents }),
     ...(view.salvageLoss && { salvageLoss: view.salvageLoss }),
-    ...(view.acceptsDataLoss === true && { acceptsDataLoss: true }),
     kept: Object.fromEntries(layout.kept),
     transfer: transferJson(view),
     drain: drainJson(view),
