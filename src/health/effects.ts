@@ -28,6 +28,10 @@ export function servesAll(statuses: readonly ClusterStatus[]): boolean {
   // A node that has left has a stale view.
   const members = statuses.filter(({ state }) => state !== "left");
   if (members.some(({ salvageLoss }) => salvageLoss !== undefined)) return false;
+  // These can fail requests however many replicas are up.
+  const mayFail = ({ credentials, quarantinedRecords = 0 }: ClusterStatus): boolean =>
+    quarantinedRecords > 0 || (credentials?.certificate?.expiresInMs ?? Infinity) <= 0;
+  if (members.some(mayFail)) return false;
   if (!members.some(isCoordinating)) return false;
   const newest = newestOf(members);
   const effects = newest === undefined ? [] : effectsOf(newest, absentOf(members, mayBeDown));

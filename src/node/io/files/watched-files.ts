@@ -15,6 +15,8 @@ type FileCheck = Pick<CredentialStatus, "checkedAgoMs" | "unusable">;
 interface Source<T> {
   /** What the files hold, as a plural noun for the log and the metric. */
   readonly what: string;
+  /** For the status, if the errors do not name the file. */
+  readonly path?: string;
   readonly read: () => Promise<T>;
   readonly isSame: (a: T, b: T) => boolean;
   /**
@@ -111,7 +113,7 @@ export class WatchedFiles<T> extends Worker {
 
   /** Compares content, not modification times or file events: files mounted by Kubernetes change behind a symbolic link. */
   async #poll(): Promise<void> {
-    const { what, read, isSame } = this.#source;
+    const { what, path, read, isSame } = this.#source;
     const { log } = this.#modules.telemetry;
     try {
       const content = await read();
@@ -123,7 +125,7 @@ export class WatchedFiles<T> extends Worker {
       this.#reportUnusable(0);
     } catch (error) {
       this.#reportUnusable(1);
-      const rejection = messageOf(error);
+      const rejection = `${path === undefined ? "" : `${path}: `}${messageOf(error)}`;
       if (rejection === this.#rejection) return;
       this.#rejection = rejection;
       log.error({ err: error }, `the new ${what} cannot be used; the old ones stay in use`);

@@ -139,6 +139,7 @@ test("a corrupt record without another replica fails kv status", async () => {
   await using served = await arrange({ name: "", advised: [], nodes: 1, options, prepare });
   const { exitCode, stdout } = await served.kv("status");
   expect([exitCode, String(stdout)]).toEqual([9, expect.stringContaining("a corrupt record")]);
+  expect(String(stdout)).not.toContain("Clients can still");
 });
 
 /** Puts a virtual cluster into the situation, with the real HTTP API in front of each running node. */

@@ -41,6 +41,7 @@ export class KnownUsers {
     this.#log = modules.telemetry.log;
     const source = {
       what: WHAT,
+      path: file,
       read: () => readFile(file).then(fileText),
       isSame: (a: string, b: string) => a === b,
       apply: (renewed: string) => this.#reload(renewed),
