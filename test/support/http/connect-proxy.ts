@@ -13,6 +13,7 @@ export class ConnectProxy implements AsyncDisposable {
   static readonly PASSWORD: string = "s3cret@/#";
   /** The HOST:PORT of each request so far. */
   readonly targets: string[] = [];
+  credentials: string = `site:${ConnectProxy.PASSWORD}`;
   readonly #server = createServer();
   readonly #sockets = new Set<Duplex>();
   #behaviour: ProxyBehaviour = "tunnel";
@@ -62,8 +63,7 @@ export class ConnectProxy implements AsyncDisposable {
     this.targets.push(url);
     this.#sockets.add(socket);
     socket.on("error", () => {}).on("close", () => this.#sockets.delete(socket));
-    const isKnown =
-      headers["proxy-authorization"] === `Basic ${btoa(`site:${ConnectProxy.PASSWORD}`)}`;
+    const isKnown = headers["proxy-authorization"] === `Basic ${btoa(this.credentials)}`;
     const behaviour = isKnown ? this.#behaviour : 407;
     if (behaviour === "close") socket.destroy();
     if (typeof behaviour === "number") socket.end(`HTTP/1.1 ${behaviour} Refused\r\n\r\n`);

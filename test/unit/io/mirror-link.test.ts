@@ -294,3 +294,10 @@ test("a look-up that outlasts its request is named, and serves the next one", as
   fire(500);
   expect(await next).toBe("ok");
 });
+
+test("a proxy URL without a password sends its user", async () => {
+  await using proxy = await ConnectProxy.start();
+  proxy.credentials = "site:";
+  const { request } = await open([], { HTTP_PROXY: proxy.origin.replace("//", "//site@") }, "env");
+  expect(await request([(await peer(ok)).url])).toBe("ok");
+});

@@ -117,7 +117,7 @@ export class SiteConnection {
    * Replaces the errors of CONNECT with ones that name the proxy. These have no `code`, because undici would reconnect in
    * a tight loop after a socket error, as when the proxy closes the connection without a response.
    */
-  #proxyClient({ origin }: URL, { connect: dial }: ProxyClientOptions): Client {
+  #proxyClient({ origin, username, password }: URL, { connect: dial }: ProxyClientOptions): Client {
     // The agent gives even an IP address as the TLS server name, which Node.js 26 refuses. The connector derives a valid one.
     const client = new Client(origin, {
       connect: (proxy, callback) => dial({ ...proxy, servername: "" }, callback),
@@ -125,6 +125,10 @@ export class SiteConnection {
     const request = client.connect.bind(client);
     const connect = async (target: Dispatcher.ConnectOptions): Promise<Dispatcher.ConnectData> => {
       this.proxy = origin;
+      // The agent sends no credentials unless the URL has both parts.
+      const basic = Buffer.from(decodeURIComponent(`${username}:${password}`)).toString("base64");
+      if (username || password)
+        Object.assign((target.headers ??= {}), { "proxy-authorization": `Basic ${basic}` });
       const tunnel = await request(target).catch((error: unknown) => {
         throw new Error(proxyFailureCause(origin, error));
       });
