@@ -263,7 +263,9 @@ export class MirrorService implements Mirrors {
       try {
         return await act();
       } catch (error) {
-        const hasLostRace = hasCode(error, "mirror-refused") && snapshot() !== before;
+        // `bucket-not-ready`: another attempt of the same `add` has started the copy while this one listed the keys.
+        const hasLostRace =
+          hasCode(error, "mirror-refused", "bucket-not-ready") && snapshot() !== before;
         if (!hasLostRace || attempt === ATTEMPTS_MAX) throw error;
       }
     }

@@ -1,6 +1,7 @@
 // A mirror replicates a bucket from cluster a (the source) to cluster b (the target). One member of each cluster
 // runs it, and another takes over after `TAKEOVER_MS` without success.
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { LocalSite, type SiteSummary } from "../../../../src/node/mirror/local-site.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { TAKEOVER_MS } from "../../../../src/node/mirror/mirror-member.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
@@ -51,4 +52,18 @@ test("a mirror's target cluster counts a record as received only after storing i
   await writeAt(sites, "a", { k: "1" });
   await sites.until("b", ({ receivedRecords }) => receivedRecords > 0);
   expect(sites.b.valuesOnDisk("k")).toEqual(["1"]);
+});
+
+test("an add succeeds if its retry at another member overtakes it", async () => {
+  const sites = await TwoSites.open({ a: { nodes: 1 }, b: { nodes: 3 } });
+  await sites.apply("a", { action: "add", direction: "to", peerUrls: sites.urls("b") });
+  const add = { action: "add", direction: "from", peerUrls: sites.urls("a") } as const;
+  const barrier = vi.spyOn(LocalSite.prototype, "barrier");
+  onTestFinished(() => barrier.mockRestore());
+  // The second barrier precedes the check for keys.
+  barrier.mockResolvedValueOnce({} as SiteSummary).mockImplementationOnce(async () => {
+    await sites.b.node(2).mirrors.apply(DEFAULT_BUCKET, add);
+    return {} as SiteSummary;
+  });
+  expect((await sites.apply("b", add)).state).toBe("joining");
 });
