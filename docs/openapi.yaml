@@ -3791,6 +3791,7 @@ components:
           description: The state, or `interrupted`, `behind`, `restored` or `peer-restored`.
           type: string
         waitingSeconds: { type: integer }
+        unmergeable: { type: boolean, description: "A reseed cannot merge the sites' siblings." }
         restoredSite:
           description: The site that was restored from older data directories, until it is reseeded or promoted.
           enum: [local, peer]
@@ -3863,6 +3864,7 @@ components:
         local:
           type: boolean
           description: Whether the bucket exists and has no mirror, although another bucket has one.
+        removed: { type: object, description: "A one-way `mirror` as it was when removed." }
         mirror:
           description: Absent if the bucket has no mirror, or does not exist.
           type: object

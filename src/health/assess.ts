@@ -62,7 +62,7 @@ export function assessHealth(
   // For a node that was queried through another, the members' "cannot reach" finding is more precise.
   const unreached = new Set(peerViewsOf(statuses, "unreachable").map(([{ to }]) => to));
   const mirrorViews = mirrorsOf(all);
-  const mirrors = mirrorFindings(mirrorViews, newest?.buckets);
+  const mirrors = mirrorFindings(mirrorViews);
   const problems = [
     ...(isStarting ? [] : effectProblems(effects, absent)),
     ...[...reports, ...others.flatMap(notReadyReport)]

@@ -81,8 +81,8 @@ interface ReconcileLimits {
  * What this site writes to merge the peer's change of a key, before a reseed deletes the peer's copy:
  *
  * - the peer's value or tombstone if it is newer, or if this site lacks the key and has not deleted it;
- * - a tombstone if the peer lacks the key because it has deleted it. Only `lww` needs this: a `siblings` mirror never
- *   detaches (see {@link wasDeleted}).
+ * - a tombstone if the peer lacks the key because it has deleted it. Only `lww` needs this: a detached `siblings`
+ *   mirror is not merged (`cannotMerge`).
  *
  * An `lww` write needs a timestamp above both the write fence and the local record. It gets the lowest such one, so
  * that a concurrent client write still wins. For example, with the fence at 100 and a local record at 80, the peer's

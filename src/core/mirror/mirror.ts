@@ -155,6 +155,11 @@ export interface Mirror {
   readonly peerPromotedAtMs?: number | undefined;
   /** After a planned promotion: `completeUpToMs` by the old source's clock, for its use. Not part of `handover`. */
   readonly handoverMs?: number | undefined;
+  /**
+   * Once a paired one-way mirror is `removed`: whether this site had the writes. The entry then stays until the bucket
+   * is removed or gets another mirror, so that clients can tell the current copy from the superseded one.
+   */
+  readonly wasWritable?: boolean | undefined;
   /** While promoting: the id that the buckets of one promotion share, and their number. Absent for a single bucket. */
   readonly promotion?: { readonly id: string; readonly size: number } | undefined;
 }
@@ -204,6 +209,17 @@ export function hidesExpiredLease(
 ): boolean {
   const version = isWritable(mirror) ? undefined : versionWithTtl(record);
   return version !== undefined && isExpired(version, clock);
+}
+
+/** Whether the reseed of a two-way mirror discards one site's changes instead of merging them. */
+export function cannotMerge(
+  mode: string | undefined,
+  local: Mirror,
+  peer: Mirror | undefined,
+): boolean {
+  // A detached site has pruned the version vectors that show which of its peer's siblings it has superseded.
+  const isDetached = local.isDetached || peer?.isDetached === true;
+  return mode === "siblings" && local.role === "two-way" && isDetached;
 }
 
 export function isSending({ role, phase, isDetached }: Mirror): boolean {

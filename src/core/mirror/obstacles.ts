@@ -52,7 +52,7 @@ export function obstacleOf(
   // If the peer's join is blocked, the branch above reports that at the peer.
   if (peer?.phase === "joining") return undefined;
   if (peer?.phase === "diverged") return `the peer has diverged; ${reseed} there`;
-  if (local.isDetached || peer?.isDetached === true) return detachedText(bucket, local);
+  if (local.isDetached || peer?.isDetached === true) return detachedText(bucket, local, peer);
   return peer && pairingProblem(bucket, local, peer);
 }
 
@@ -66,9 +66,12 @@ function wrongPeerProblem(bucket: string, local: Mirror, peer: Mirror): string |
 }
 
 /** A site keeps tombstones until the other one has them. If they take too much space, it discards them (detaches). */
-function detachedText(bucket: string, local: Mirror): string {
+function detachedText(bucket: string, local: Mirror, peer: Mirror | undefined): string {
   const site = local.isDetached ? "this site" : "the peer";
-  const where = local.role === "two-way" ? "at one of the sites" : "at the target";
+  const other = local.isDetached ? "there" : "here";
+  const isEither = local.isDetached && peer?.isDetached;
+  const twoWay = isEither ? "at one of the sites" : other;
+  const where = local.role === "two-way" ? twoWay : "at the target";
   return `${site} has discarded tombstones that the other one lacks; ${reseedAdvice(bucket)} ${where}`;
 }
 

@@ -19,6 +19,9 @@ export const MIRROR_HEADER = "quorate-mirror";
 /** In place of a mirror's id, from a client that knows of no mirror. */
 const ANY_MIRROR = "-";
 
+export const SUPERSEDED_COPY =
+  "this copy was superseded before its mirror was removed; to use it anyway, give a client its address in endpoints";
+
 type SiteConfig = MirrorConfig &
   Parameters<typeof generationOf>[0] & {
     readonly finalisation?: { readonly identity: string } | undefined;
@@ -48,6 +51,13 @@ export interface SiteReport {
   readonly local?: boolean | undefined;
   /** Absent if the bucket has no mirror, or does not exist. */
   readonly mirror?: MirrorHalf | undefined;
+  /** In place of `mirror`: a one-way mirror as it was when it was removed here. */
+  readonly removed?: MirrorHalf | undefined;
+}
+
+/** Whether a site has lost the writes to its peer. A target in the first epoch has never had them. */
+export function wasReplaced({ writable, role, epoch }: MirrorHalf): boolean {
+  return !writable && (role === "source" || epoch > 1);
 }
 
 /**
@@ -65,12 +75,19 @@ export function siteOf(config: SiteConfig, bucket: BucketName): string | undefin
 export function siteReport(config: SiteConfig, bucket: BucketName, name: string): SiteReport {
   const cluster = config.finalisation?.identity ?? name;
   const mirror = mirrorOf(config, bucket);
-  if (mirror !== undefined) {
-    const { id, peerId, peerSite, role, epoch } = mirror;
-    return { cluster, mirror: { id, peerId, peerSite, role, epoch, writable: isWritable(mirror) } };
-  }
+  if (mirror !== undefined) return { cluster, mirror: halfOf(mirror, isWritable(mirror)) };
   const hasMirrors = [...(config.mirrors?.values() ?? [])].some(({ phase }) => phase !== "removed");
-  return { cluster, site: siteOf(config, bucket), local: hasMirrors && config.buckets.has(bucket) };
+  const local = hasMirrors && config.buckets.has(bucket);
+  return { cluster, site: siteOf(config, bucket), local, removed: removedHalf(config, bucket) };
+}
+
+function halfOf({ id, peerId, peerSite, role, epoch }: Mirror, writable: boolean): MirrorHalf {
+  return { id, peerId, peerSite, role, epoch, writable };
+}
+
+function removedHalf({ mirrors }: MirrorConfig, bucket: BucketName): MirrorHalf | undefined {
+  const mirror = mirrors?.get(bucket);
+  return mirror?.wasWritable === undefined ? undefined : halfOf(mirror, mirror.wasWritable);
 }
 
 /** The value of {@link MIRROR_HEADER}: the bucket, the mirror's id, and the lowest acceptable epoch. */
@@ -103,6 +120,8 @@ function conditionRefusal(config: MirrorConfig, condition: string): KvError | un
       "Quorate-Mirror must be a bucket, a mirror's id and an epoch, with single spaces";
     return new KvError("header-invalid", detail);
   }
+  const removed = removedHalf(config, bucket as BucketName);
+  if (removed && wasReplaced(removed)) return new KvError("bucket-read-only", SUPERSEDED_COPY);
   const mirror = mirrorOf(config, bucket as BucketName);
   const isNamed = id === ANY_MIRROR || (mirror?.id === id && (mirror?.epoch ?? 0) >= Number(epoch));
   if (isNamed && isWritable(mirror)) return undefined;

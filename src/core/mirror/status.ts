@@ -62,6 +62,8 @@ export interface MirrorStatus {
   readonly problem: string | null;
   /** The site that was restored from older data directories, until it is reseeded or promoted. Absent otherwise. */
   readonly restoredSite?: "local" | "peer";
+  /** A two-way `siblings` mirror has detached, so a reseed does not merge the changes of the site that it replaces. */
+  readonly unmergeable?: boolean;
   /** The bucket properties that clients would notice after a failover. Releases up to 0.7.0 omit it. */
   readonly propertyDifferences?: readonly PropertyDifference[];
 }

@@ -116,6 +116,8 @@ export const FEATURES = {
    * the others.
    */
   "list-segments": { since: "0.8.0", sent: "final" },
+  /** The mirror of a `siblings` bucket may detach: `cannotMerge` in `mirror/mirror.ts`. */
+  "siblings-detachment": { since: "0.9.0", sent: "final" },
   /** Several mirrors change in one version, and are promoted as one: `MirrorsChange` in `layout/bucket-change.ts`. */
   "site-promotions": { since: "0.8.0", sent: "final" },
   /**

@@ -44,7 +44,6 @@ export function lagText(seconds: number | null): string {
 /** A pause, a first copy and a brief interruption are only notes. `buckets` affects only the advice. */
 export function mirrorFindings(
   mirrors: readonly MirrorStatus[],
-  buckets: readonly Pick<ClusterStatus["buckets"][number], "name" | "mode">[] = [],
 ): Pick<Health, "problems" | "notes"> {
   const problems: Problem[] = [];
   const notes: string[] = [];
@@ -57,7 +56,7 @@ export function mirrorFindings(
       notes.push(`the mirror of '${bucket}' is ${condition}${causeText(mirror)}`);
     } else if (lagSeconds === null)
       notes.push(`the mirror of '${bucket}' has no complete copy yet`);
-    problems.push(...limitProblems(mirror, buckets.find(({ name }) => name === bucket)?.mode));
+    problems.push(...limitProblems(mirror));
     const differences = differencesText(mirror.propertyDifferences ?? []);
     if (differences !== "")
       notes.push(
@@ -132,13 +131,13 @@ function remedyOf(problem: string | null): string {
     : check;
 }
 
-function limitProblems(mirror: MirrorStatus, mode: string | undefined): readonly Problem[] {
+function limitProblems(mirror: MirrorStatus): readonly Problem[] {
   const { bucket, retainedBytes, retainedBytesMax, role, state } = mirror;
   const problems: Problem[] = [];
   if (state !== "detached" && retainedBytes > RETAINED_RATIO_MAX * retainedBytesMax) {
     problems.push({
       what: `the mirror of '${bucket}' retains ${sizeText(retainedBytes)} of tombstones for the other site; its limit is ${sizeText(retainedBytesMax)}`,
-      advice: retentionAdvice(mirror, mode),
+      advice: retentionAdvice(mirror),
     });
   }
   const offsetMs = excessiveOffsetMs(mirror);
@@ -156,10 +155,9 @@ function limitProblems(mirror: MirrorStatus, mode: string | undefined): readonly
 }
 
 /** Follows `#mustDetach` in `node/mirror/mirror-worker.ts`. */
-function retentionAdvice({ state }: MirrorStatus, mode: string | undefined): string {
+function retentionAdvice({ state }: MirrorStatus): string {
   const risk = "so its tombstones can exceed the limit and fill the disk";
-  if (mode === "siblings")
-    return `Restore replication, or remove the mirror with \`kv mirror rm\`. A siblings mirror never detaches, ${risk}.`;
+
   if (state !== "active" && state !== "paused")
     return `Restore replication. The mirror stays attached while it is ${state}, ${risk}.`;
   return "Restore replication, or raise the limit with `kv mirror set`. At the limit the mirror detaches and needs a reseed.";

@@ -6,6 +6,7 @@ import type { BucketName, Key } from "../../core/ids.ts";
 import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
 import { reconcile } from "../../core/mirror/differences.ts";
 import {
+  cannotMerge,
   isReceiving,
   isSending,
   isPurging,
@@ -165,7 +166,7 @@ export class Controller {
     const bucket = this.#bucket;
     switch (reactionTo(local, peer.mirror)) {
       case "accept":
-        if (!(await this.#mergeFrom(local, peer.mirror))) return local;
+        if (!(await this.#mergeFrom(local, peer))) return local;
         // The current timestamp, from a majority of the members, starts the inbound fence of a two-way site.
         return acceptPeer(
           local,
@@ -274,11 +275,12 @@ export class Controller {
    * @param peer the state of the peer, which takes no writes meanwhile
    * @returns whether the merge is complete, or none is needed
    */
-  async #mergeFrom(local: Mirror, peer: Mirror): Promise<boolean> {
+  async #mergeFrom(local: Mirror, { mirror: peer, properties }: SiteState): Promise<boolean> {
     // Describes the values that the peer once had, so that a key it lacks can be told as deleted or never received. It
     // is set only if the peer joins for a reseed, and so has an old copy.
     const { collected } = peer;
     if (collected === undefined || !needsMerge(local, peer)) return true;
+    if (cannotMerge(properties.mode, local, peer)) return true;
     const { clock, localSite, peerSite, writer } = this.#modules;
     const bucket = this.#bucket;
     const id = [local.id, local.revision, peer.id, peer.revision].join();

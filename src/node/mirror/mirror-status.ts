@@ -1,6 +1,6 @@
 import type { BucketName } from "../../core/ids.ts";
 import type { CompletePoint } from "../../core/mirror/checkpoint.ts";
-import { isWritable, type Mirror } from "../../core/mirror/mirror.ts";
+import { cannotMerge, isWritable, type Mirror } from "../../core/mirror/mirror.ts";
 import { obstacleOf } from "../../core/mirror/obstacles.ts";
 import { propertyDifferences } from "../../core/mirror/properties.ts";
 import { needsOperator } from "../../core/mirror/restore.ts";
@@ -59,6 +59,7 @@ export function statusOf(
     worker: report?.node ?? null,
     ...(mirror.isPeerRestored === true && { restoredSite: "peer" }),
     ...(needsOperator(mirror) && { restoredSite: "local" }),
+    ...(cannotMerge(properties?.mode, mirror, report?.peer) && { unmergeable: true }),
     problem: problemOf(bucket, mirror, report) ?? null,
     propertyDifferences:
       properties && peerProperties ? propertyDifferences(properties, peerProperties) : [],

@@ -1,11 +1,14 @@
 import { crc32OfText } from "../../core/encoding/hash.ts";
 import { hasCode, KvError, messageOf } from "../../core/errors.ts";
 import type { BucketName } from "../../core/ids.ts";
+import { isFinal } from "../../core/layout/finalisation.ts";
 import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
 import { isReceiving, type Mirror } from "../../core/mirror/mirror.ts";
 import { copiedProperties } from "../../core/mirror/properties.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
 import { arePaired, canReplicate, enterPhase, reactionTo } from "../../core/mirror/transitions.ts";
+import { FEATURES } from "../../core/releases/features.ts";
+import { reasonText } from "../../core/response.ts";
 import { Worker } from "../background/worker.ts";
 import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
 import { Controller } from "./controller.ts";
@@ -28,13 +31,14 @@ const CANDIDATES = 3;
  */
 const LOW_DISK_BYTES_MAX = 64 * 1024 * 1024;
 
-type Task = "poll" | "pull" | "advance" | "report";
+type Task = "poll" | "pull" | "free" | "advance" | "report";
 
 /**
- * Runs one mirror, which replicates a bucket between two clusters (sites), in the background. It has four loops:
+ * Runs one mirror, which replicates a bucket between two clusters (sites), in the background. It has five loops:
  *
  * - `poll` requests the state of the other site, the peer, and reacts to it (`Controller`, `RestoreCheck`).
  * - `pull` copies the peer's changes (`Puller`).
+ * - `free` copies only its deletes, while full disks stop `pull`.
  * - `advance` takes the steps that need no poll, such as deleting an old copy (`Controller`). A site keeps
  *   each tombstone until the peer has it. If they take too much space, this loop detaches the mirror: replication stops
  *   until a reseed replaces one site's copy with the other's.
@@ -59,6 +63,7 @@ export class MirrorWorker {
   readonly #startedAt: number;
   readonly #failures = new Map<Task, unknown>();
   #puller: Puller | undefined;
+  #deletesPuller: Puller | undefined;
   /** From the puller's last step: why the copy may be incomplete, although nothing has failed. */
   #warning: string | undefined;
   /** The peer's state at the last poll; undefined if that failed, or this member is not the worker. */
@@ -77,6 +82,7 @@ export class MirrorWorker {
     this.#loops = [
       this.#loopFor("poll", (local) => this.#poll(local)),
       this.#loopFor("pull", (local) => this.#pull(local)),
+      this.#loopFor("free", (local) => this.#freeSpace(local)),
       this.#loopFor("advance", (local) => this.#advance(local)),
       this.#loopFor("report", (local) => this.#report(local)),
     ];
@@ -102,6 +108,8 @@ export class MirrorWorker {
     const run = async (): Promise<number> => {
       const local = current();
       if (local === undefined) return Infinity;
+      // The mirror is removed, and its entry stays only for clients.
+      if (local.wasWritable !== undefined && local.inbound === undefined) return Infinity;
       try {
         const pauseMs = await step(local);
         this.#failures.delete(task);
@@ -222,6 +230,20 @@ export class MirrorWorker {
     return pauseMs;
   }
 
+  async #freeSpace(local: Mirror): Promise<number> {
+    const failure = this.#failures.get("pull");
+    // If one replica had space, the code is `write-unknown`.
+    const isFull = failure instanceof KvError && failure.message.includes(reasonText("no-space"));
+    // The report is that of a member that succeeds, if there is one.
+    if (!isFull || this.#modules.member.state(this.#bucket).report?.problem === undefined) {
+      if (failure === undefined) this.#deletesPuller = undefined;
+      return RETRY_MS;
+    }
+    if (this.#deletesPuller?.isFor(local) !== true)
+      this.#deletesPuller = new Puller(this.#bucket, local, this.#modules);
+    return this.#deletesPuller.stepWithoutValues();
+  }
+
   async #advance(local: Mirror): Promise<number> {
     const { member, telemetry } = this.#modules;
     const { retainedBytes } = member.state(this.#bucket);
@@ -240,8 +262,10 @@ export class MirrorWorker {
   #mustDetach({ phase, retainedBytesMax }: Mirror, retainedBytes: number): boolean {
     const { clusterConfig, isDiskLow } = this.#modules;
     if (phase !== "active") return false;
-    // Never, whatever the space: the reseed that follows could not tell which siblings were superseded here.
-    if (clusterConfig().buckets.get(this.#bucket)?.mode === "siblings") return false;
+    // A worker of an earlier release would try to merge the siblings in the reseed that follows (`cannotMerge`).
+    const config = clusterConfig();
+    const isEnabled = isFinal(config, FEATURES["siblings-detachment"].since);
+    if (!isEnabled && config.buckets.get(this.#bucket)?.mode === "siblings") return false;
     const limit = isDiskLow() ? Math.min(retainedBytesMax, LOW_DISK_BYTES_MAX) : retainedBytesMax;
     return retainedBytes > limit;
   }

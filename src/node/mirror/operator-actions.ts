@@ -1,5 +1,5 @@
 import type { BucketName } from "../../core/ids.ts";
-import { isPurging, mirrorRefused } from "../../core/mirror/mirror.ts";
+import { isPurging, isWritable, mirrorRefused } from "../../core/mirror/mirror.ts";
 import type { MirrorAction, PromotionAction } from "../../core/mirror/status.ts";
 import { enterPhase } from "../../core/mirror/transitions.ts";
 import type { MirrorModules } from "./modules.ts";
@@ -50,7 +50,7 @@ export function applyPromotion(
 
 /**
  * Ends the mirror at this site, which keeps its keys and becomes writable. The worker deletes the state later, when
- * tombstone GC no longer needs it.
+ * tombstone GC no longer needs it, unless clients do (`wasWritable`).
  */
 export async function removeMirror(bucket: BucketName, modules: MirrorModules): Promise<void> {
   const { localSite } = modules;
@@ -63,9 +63,11 @@ export async function removeMirror(bucket: BucketName, modules: MirrorModules): 
     local.role === "target"
       ? extrapolatedFloor(bucket, local, checkpoint, modules)
       : local.timestampFloor;
+  const wasWritable =
+    local.role === "two-way" || local.peerId === undefined ? undefined : isWritable(local);
   await localSite.change(
     bucket,
     local,
-    enterPhase(local, "removed", { timestampFloor, peerUrls: [] }),
+    enterPhase(local, "removed", { timestampFloor, peerUrls: [], wasWritable }),
   );
 }

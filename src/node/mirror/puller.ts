@@ -4,7 +4,7 @@ import type { BucketName } from "../../core/ids.ts";
 import { handoverFrom, peerIdentityOf } from "../../core/changes/handover.ts";
 import { isRolledBack, newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
 import { promotedWith, type Mirror } from "../../core/mirror/mirror.ts";
-import type { SiteResponse } from "../../core/mirror/site-messages.ts";
+import type { KeyedRecord, SiteResponse } from "../../core/mirror/site-messages.ts";
 import {
   canReplicate,
   drainResultOf,
@@ -27,6 +27,8 @@ const SOON_MS = 1;
  * rise is a request to a majority, which most pages then do not need.
  */
 const CEILING_MARGIN = timestampOfMs(2_000);
+/** How often a full site requests the page at its checkpoint again, whose values may have been deleted since. */
+const BLOCKED_MS = 30_000;
 
 interface PulledPage extends SiteResponse, PeerPage {
   /** When the request was sent, by the local wall clock. */
@@ -78,6 +80,9 @@ export class Puller {
   #storedCeiling = NO_TIMESTAMP;
   /** When the last page with records arrived, to detect an idle feed. */
   #receivedAt: number;
+  /** For `stepWithoutValues`: until when the checkpoint waits at a value, and how far the deletes beyond it are stored. */
+  #blockedUntil = -Infinity;
+  #aheadCursor: string | undefined;
 
   constructor(bucket: BucketName, mirror: Mirror, modules: MirrorWorkerModules) {
     this.#bucket = bucket;
@@ -90,8 +95,34 @@ export class Puller {
     return id === this.#mirror.id && revision === this.#mirror.revision;
   }
 
-  /** Copies one page. @returns the pause before the next, in milliseconds */
-  async step(): Promise<number> {
+  /**
+   * In place of `step` on full disks: copies deletes, also from behind values that do not fit.
+   *
+   * Invariant: the checkpoint passes no value that was left out. So the peer sends it again, and the inbound fence keeps
+   * the tombstones that were stored ahead of the checkpoint from being collected.
+   */
+  async stepWithoutValues(): Promise<number> {
+    const { clock, member, writer } = this.#modules;
+    const [bucket, mirror] = [this.#bucket, this.#mirror];
+    if (clock.now() >= this.#blockedUntil) return this.step(isDelete);
+    const pulled = await this.#request(this.#aheadCursor ?? this.#position?.cursor);
+    const isSent = pulled.next !== undefined && canReplicate(pulled.mirror, mirror);
+    if (!isSent || this.#mayHaveBeenRestored(pulled)) return IDLE_POLL_MS;
+    const records = pulled.records.filter(isDelete);
+    const deletes = { ...pulled, records, unknownSince: new Map<string, Instant>() };
+    // A two-way site keeps its ceiling, or a reseed would take the values that were left out for deleted ones.
+    if (mirror.role === "two-way")
+      await writer.write(records, { bucket, mirror, origin: "peer", page: deletes });
+    else await this.#store(deletes);
+    this.#aheadCursor = pulled.next;
+    member.updateCheckpoint(bucket, mirror, (before) => ({
+      receivedRecords: before.receivedRecords + records.length,
+    }));
+    return pulled.end === undefined && pulled.missingMembers === undefined ? SOON_MS : IDLE_POLL_MS;
+  }
+
+  /** Copies one page, if all of its records fit. @returns the pause before the next, in milliseconds */
+  async step(fits?: (record: KeyedRecord) => boolean): Promise<number> {
     const { clock, localSite, member } = this.#modules;
     const begun = clock.now();
     if (this.#position === undefined) {
@@ -110,10 +141,15 @@ export class Puller {
       this.warning = "replication waits until the sites have confirmed that neither was restored";
       return POLL_MS;
     }
+    if (fits !== undefined && !page.records.every(fits)) {
+      this.#blockedUntil = clock.now() + BLOCKED_MS;
+      return SOON_MS;
+    }
     // `end`: the page reaches the end of the feed. `missingMembers`: it reaches the end of what is available, but the
     // change logs of these members of the peer could not be read.
     const hasMore = page.end === undefined && page.missingMembers === undefined;
-    if (hasMore) {
+    // With `fits`, the puller outlives a failure, after which a prefetched page would skip this one.
+    if (hasMore && fits === undefined) {
       this.#prefetched = this.#request(page.next);
       // The next step reports the failure, if there is a next step.
       this.#prefetched.catch(() => {});
@@ -263,4 +299,8 @@ export class Puller {
     // Other buckets are not ready. Send this checkpoint to the members, where the workers of those buckets will see it.
     await localSite.queryMajority(this.#mirror, { bucket: this.#bucket, checkpoint });
   }
+}
+
+function isDelete({ record }: KeyedRecord): boolean {
+  return record.versions.every(({ content }) => content === undefined);
 }

@@ -1,6 +1,7 @@
 import type { BucketName } from "../../core/ids.ts";
-import { isPurging, mirrorRefused, type Mirror } from "../../core/mirror/mirror.ts";
-import { markDiverged, enterPhase } from "../../core/mirror/transitions.ts";
+import { cannotMerge, isPurging, mirrorRefused, type Mirror } from "../../core/mirror/mirror.ts";
+import { reseedAdvice } from "../../core/mirror/obstacles.ts";
+import { arePaired, markDiverged, enterPhase } from "../../core/mirror/transitions.ts";
 import type { MirrorModules } from "./modules.ts";
 import { checkOrigin, writablePeer } from "./add-mirror.ts";
 
@@ -26,9 +27,14 @@ export async function freeze(
 ): Promise<void> {
   const { localSite } = modules;
   if (isPurging(local)) throw mirrorRefused("a reseed is already in progress");
-  const { mirror: source } = await writablePeer(bucket, local, modules);
+  const { mirror: source, properties } = await writablePeer(bucket, local, modules);
   // Refuses to replace this site's keys with those of an unrelated cluster or bucket at the same URLs.
   await checkOrigin(bucket, { local, peer: source }, modules);
+  const hasOnlyDeletes = cannotMerge(properties.mode, local, source) && !source.isDetached;
+  if (hasOnlyDeletes && local.phase === "active" && arePaired(local, source))
+    throw mirrorRefused(
+      `the peer still has values that this site has deleted, and a reseed here would bring them back; ${reseedAdvice(bucket)} there`,
+    );
   // A barrier waits until every member has the current configuration, and has finished its writes under earlier ones.
   // If a member is down, this first one fails before the site has become read-only.
   await localSite.barrier(bucket, local);

@@ -71,8 +71,9 @@ export function mirrorScenario(seed: string, wantedMode?: Mode): MirrorScenario 
   const a = site(MEMBERS_TOTAL_MAX);
   const possible: Episode[] = ["pause", "reseed"];
   if (!twoWay) possible.push("promote", "promote", "cancel", "force", "force");
-  if (collects && mode !== "siblings") possible.push("long cut", "long cut", "detach", "detach");
-  if (collects && mode === "siblings") possible.push("long cut", "long cut");
+  if (collects) possible.push("long cut", "long cut");
+  // The reseed of a detached two-way siblings mirror leaves the merge to the operator.
+  if (collects && !(mode === "siblings" && twoWay)) possible.push("detach", "detach");
   const scenario: MirrorScenario = {
     seed,
     mode,

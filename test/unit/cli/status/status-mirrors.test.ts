@@ -83,7 +83,7 @@ test.each([
 test.each([
   ["lww", "active", true],
   ["strong", "paused", true],
-  ["siblings", "active", false],
+  ["siblings", "active", true],
   ["lww", "diverged", false],
   ["lww", "demoting", false],
 ] as const)("kv status says that a %s mirror that is %s detaches: %s", (mode, state, detaches) => {

@@ -4,9 +4,10 @@
 
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET, type Mode } from "../../../../src/core/buckets/bucket.ts";
+import { siteReport } from "../../../../src/core/mirror/site-report.ts";
 import { ownActorPrefixes } from "../../../../src/node/mirror/local-site.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
-import { differingKeys, reseed, valuesAt, writeAt } from "./support.ts";
+import { differingKeys, MODES, reseed, valuesAt, writeAt } from "./support.ts";
 
 const RETENTION_SECONDS = 3_600;
 /** Several rounds of tombstone collection. */
@@ -75,7 +76,7 @@ test("a reseed (full recopy) of a two-way mirror keeps both clusters' writes and
   expect(await differingKeys(sites, "a")).toEqual([]);
 });
 
-test("removing a mirror makes the target writable, and eventually deletes the mirror from the configuration", async () => {
+test("removing a mirror makes the target writable, and it remembers its role until the next mirror", async () => {
   const sites = await openSites();
   await sites.mirror();
   await sites.b.run(sites.b.node(1).mirrors.remove(DEFAULT_BUCKET));
@@ -83,8 +84,14 @@ test("removing a mirror makes the target writable, and eventually deletes the mi
   await writeAt(sites, "b", { k: undefined });
   await passRetention(sites);
 
-  expect(sites.b.node(1).clusterConfig.mirrors).toBeUndefined();
-  expect(sites.b.node(1).record("k")).toBeUndefined();
+  const node = sites.b.node(1);
+  expect(node.record("k")).toBeUndefined();
+  expect(siteReport(node.clusterConfig, DEFAULT_BUCKET, "").removed?.writable).toBe(false);
+
+  await sites.apply("b", { action: "add", direction: "to", peerUrls: sites.urls("a") });
+  await sites.b.run(node.mirrors.remove(DEFAULT_BUCKET));
+  await passRetention(sites);
+  expect(node.clusterConfig.mirrors).toBeUndefined();
 });
 
 test("a reseed (full recopy) of a two-way mirror keeps a key that was never replicated, but not a deleted one", async () => {
@@ -204,12 +211,12 @@ test("a mirror catches up after a rebalance has copied records that are newer th
 });
 
 test.each([false, true])(
-  "a siblings mirror (two-way: %s) prunes and collects at both sites only what the peer has, and never detaches",
+  "a siblings mirror (two-way: %s) prunes and collects at both sites only what the peer has",
   async (twoWay) => {
     const sites = await openSites("siblings");
     const [a, b] = [sites.a.node(1), sites.b.node(1)];
     await writeAt(sites, "a", { k: "1", deleted: "1" });
-    await sites.mirror({ twoWay, retainedBytesMax: 1 });
+    await sites.mirror({ twoWay });
     sites.network.cut();
     a.kill();
     await sites.a.run(a.start());
@@ -241,4 +248,58 @@ test("a reseed of a two-way siblings mirror keeps a write that is older than the
   await sites.apply("b", { action: "reseed", revision });
   await sites.until("b", ({ state }) => state === "active");
   expect(await valuesAt(sites, "b", "k")).toEqual(["1"]);
+});
+
+test.each([false, true])(
+  "a siblings mirror (two-way: %s) detaches from a lost peer, whose return undoes no delete",
+  async (twoWay) => {
+    const sites = await openSites("siblings");
+    await writeAt(sites, "a", { k: "1", deleted: "1" });
+    await sites.mirror({ twoWay, retainedBytesMax: 1 });
+    sites.network.cut();
+    await writeAt(sites, "a", { k: "2", deleted: undefined });
+    await passRetention(sites);
+    expect(sites.a.node(1).siblings("deleted")).toBeUndefined();
+
+    sites.network.heal();
+    const { unmergeable = false } = await sites.until("b", ({ state }) => state === "detached");
+    expect(unmergeable).toBe(twoWay);
+    await expect(reseed(sites, "a")).rejects.toThrow(twoWay ? "bring them back" : "not a writable");
+    await reseed(sites, "b");
+    expect(await valuesAt(sites, "b", "k", "deleted")).toEqual(["2", undefined]);
+    expect(await differingKeys(sites, "a")).toEqual([]);
+  },
+);
+
+test.each(MODES.flatMap((mode) => [0, 1].map((spared) => [mode, spared] as const)))(
+  "deletes pass a value that a full %s target cannot store (%i of 3 disks have space)",
+  async (mode, spared) => {
+    const options = { diskFreeBytesMin: 1_000_000, diskPollMs: 1_000 };
+    const sites = await TwoSites.open({
+      bucket: { mode },
+      a: { nodes: 1 },
+      b: { nodes: 3, options },
+    });
+    const large = "x".repeat(200_000);
+    await writeAt(sites, "a", { a: large, b: large, c: large });
+    await sites.mirror();
+    for (const { disk } of sites.b.nodes.slice(spared))
+      disk.capacityBytes -= disk.freeBytes - 900_000;
+    await sites.time.advance(2_000);
+    await writeAt(sites, "a", Object.fromEntries(Array.from({ length: 99 }, (_, at) => [at, "1"])));
+    await sites.time.advance(10_000);
+    await writeAt(sites, "a", { a: undefined, b: undefined, c: undefined });
+    await sites.caughtUp("b");
+    expect(await differingKeys(sites, "b")).toEqual([]);
+  },
+);
+
+test("a target above its quota receives values and deletes", async () => {
+  const sites = await TwoSites.open({ nodes: 1, b: { bucket: { quotaBytes: 2 ** 20 } } });
+  await sites.mirror();
+  await writeAt(sites, "a", { one: "x".repeat(900_000), two: "x".repeat(900_000) });
+  await sites.time.advance(20_000);
+  await writeAt(sites, "a", { k: "1", one: undefined });
+  await sites.caughtUp("b");
+  expect(await valuesAt(sites, "b", "k", "one")).toEqual(["1", undefined]);
 });
