@@ -157,7 +157,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "rate-limited": {
     title: "The user has exceeded its rate limit",
-    doc: "The user sent this node more operations than its `requestsPerSecond` allows. Each item of a batch and each key of a transaction counts. Retry after `Retry-After`. An operator changes the limit with `kv user set`.",
+    doc: "The user sent this node more operations than its `requestsPerSecond` allows, or a gateway sent 429. Each item of a batch and each key of a transaction counts. Retry after `Retry-After`. `kv user set` changes a user's limit.",
   },
   "context-invalid": {
     title: "The causal context does not belong to this key",

@@ -135,6 +135,8 @@ export interface ErrorData {
    */
   readonly stamp?: number;
   readonly retryAfterMs?: number;
+  /** With `rate-limited`: the limit is a gateway's, and not that of the node's user. */
+  readonly fromGateway?: boolean;
   /** The `Allow` header of `method-not-allowed`. */
   readonly allow?: string;
   /** Use status 504 instead of the code's own, because the operation timed out rather than being rejected. */

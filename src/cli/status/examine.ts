@@ -44,7 +44,7 @@ export function causeOf(error: unknown, endpoint: string): string {
 
 /** Whether a proxy or another server responded. Every node supports both routes. */
 function isFromOtherServer(error: unknown): boolean {
-  return error instanceof KvError && OTHER_SERVER_CODES.has(error.code);
+  return error instanceof KvError && (error.data.fromGateway ?? OTHER_SERVER_CODES.has(error.code));
 }
 
 const OTHER_SERVER_CODES: ReadonlySet<ErrorCode> = new Set([

@@ -78,6 +78,7 @@ export function putBucketCall(
   return {
     method: "PUT",
     target: bucketTarget(name),
+    bucket: name,
     headers: {
       "content-type": "application/json",
       ...(expect === "absent" && { "if-none-match": "*" }),
@@ -92,6 +93,7 @@ export function removeBucketCall(name: string): ConfigCall<undefined> {
   return {
     method: "DELETE",
     target: bucketTarget(name),
+    bucket: name,
     headers: {},
     body: undefined,
     interpret: (response) => (response.status === 204 ? { value: undefined } : refusalOf(response)),

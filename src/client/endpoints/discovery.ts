@@ -174,10 +174,11 @@ export class Discovery {
     this.#absentSince ??= this.#now();
     if (reports.every((report) => this.#isOfOtherCluster(report))) return true;
     // The seed may also be a proxy, which does not say what is behind it.
-    const hasSuccessor = reports
-      .slice(0, this.#endpoints.seeds.length)
-      .some((report) => report.error !== undefined || this.#isOfOtherCluster(report));
-    return hasSuccessor && this.#now() - this.#absentSince >= ABSENCE_MS;
+    const { seeds } = this.#endpoints;
+    const successors = reports
+      .slice(0, seeds.length)
+      .filter((report) => report.error !== undefined || this.#isOfOtherCluster(report));
+    return 2 * successors.length > seeds.length && this.#now() - this.#absentSince >= ABSENCE_MS;
   }
 
   /** At first, the cluster of most seeds. A cluster that was known by its name may have got its identity since. */

@@ -1,3 +1,4 @@
+import { isUserRateLimit } from "../responses/retry-after.ts";
 import type { ErrorCode, KvError } from "../../core/errors.ts";
 import type { ListOptions } from "../calls/call-options.ts";
 import type { ListPage, MetadataPage, ValuesPage } from "../calls/list-page.ts";
@@ -49,7 +50,7 @@ export async function paced<T>(
     try {
       return await call(previous);
     } catch (error) {
-      if (!isKvError(error) || error.code !== "rate-limited") throw error;
+      if (!isKvError(error) || !isUserRateLimit(error)) throw error;
       previous = error;
       await sleep(error.data.retryAfterMs ?? RATE_LIMIT_PAUSE_MS, signal);
     }

@@ -125,12 +125,17 @@ function refusalOfOtherServer({ status, headers, body }: HttpResponse): Refusal 
     return { error: new KvError("answer-invalid", detail), retry: "no" };
   }
   const retryAfterMs = retryAfterMsOf(headers);
+  const wait = retryAfterMs === undefined ? "" : `; retry after ${retryAfterMs / 1_000} s`;
+  const data = retryAfterMs === undefined ? {} : { retryAfterMs };
+  // A gateway may have passed the request on before it sent its 429.
   const error =
-    retryAfterMs === undefined
-      ? new KvError("answer-invalid", detail)
-      : new KvError("answer-invalid", `${detail}; retry after ${retryAfterMs / 1_000} s`, {
-          retryAfterMs,
-        });
+    status === 429
+      ? new KvError("rate-limited", `a gateway sent ${detail}${wait}`, {
+          ...data,
+          outcome: "unknown",
+          fromGateway: true,
+        })
+      : new KvError("answer-invalid", detail + wait, data);
   // After a 504, a slow node may still be working on the request.
   return { error, retry: "same-write-id", reachedNoNode: status <= 503 };
 }

@@ -23,9 +23,20 @@ export function retryAfterMsOf(headers: ReadonlyMap<string, string>): number | u
   return ms > 0 ? Math.min(Math.ceil(ms), Number.MAX_SAFE_INTEGER) : undefined;
 }
 
+/** Whether a node has rejected the request because of its user's rate limit. A gateway's 429 counts as an outage. */
+export function isUserRateLimit(error: unknown): boolean {
+  return hasCode(error, "rate-limited") && error.data.fromGateway !== true;
+}
+
 /** The wait that a gateway asked for. Unlike a node's, it also applies to lease renewals and other urgent requests. */
 export function gatewayWaitMs(error: unknown): number | undefined {
-  return hasCode(error, "answer-invalid", "gateway-unavailable", "gateway-timeout")
+  return hasCode(
+    error,
+    "answer-invalid",
+    "gateway-unavailable",
+    "gateway-timeout",
+    "rate-limited",
+  ) && !isUserRateLimit(error)
     ? error.data.retryAfterMs
     : undefined;
 }

@@ -35,6 +35,8 @@ export interface Membership {
   /** undefined until the cluster is finalised. */
   readonly identity: string | undefined;
   readonly hasLeft: boolean;
+  readonly isReady: boolean;
+  readonly hasMirrors: boolean;
   /** Of the cluster configuration. */
   readonly version: number;
   readonly members: readonly string[];
@@ -48,7 +50,9 @@ export function membershipIn({ status, body }: HttpResponse): Membership | undef
   if (!isText(node) || !isText(clusterId) || !isInteger(version)) return undefined;
   const identity = textOf(fieldsOf(upgrade)?.get("identity"));
   const members = objectsIn(json["members"]).flatMap(({ id }) => textOf(id) ?? []);
-  return { node, clusterId, identity, hasLeft: state === "left", version, members };
+  const [hasLeft, isReady] = [state === "left", state === "ready"];
+  const hasMirrors = objectsIn(json["mirrors"]).length > 0;
+  return { node, clusterId, identity, hasLeft, isReady, hasMirrors, version, members };
 }
 
 /**

@@ -3,9 +3,10 @@ import { ERRORS, KvError, type ErrorCode } from "../../core/errors.ts";
 import type { ClientLimits, ClientModules } from "../options.ts";
 import { connectionError, causeText, isReset } from "../responses/connection-error.ts";
 import { refusalOf, type HttpResponse, type Refusal } from "../responses/response.ts";
-import { gatewayWaitMs } from "../responses/retry-after.ts";
+import { gatewayWaitMs, isUserRateLimit } from "../responses/retry-after.ts";
 import { attemptSignal, changesCluster, isWrite, type Call } from "./call.ts";
 import type { AttemptEnd, CallQueue, Reservation } from "./call-queue.ts";
+import type { ClusterChoice } from "../endpoints/cluster-choice.ts";
 import type { Discovery } from "../endpoints/discovery.ts";
 import type { Endpoint, EndpointSet } from "../endpoints/endpoints.ts";
 import { exchange, type Exchanged, type HttpRequest } from "../endpoints/exchange.ts";
@@ -16,6 +17,7 @@ import type { RetryBudget } from "./retry-budget.ts";
 export interface CallContext {
   readonly limits: ClientLimits;
   readonly endpoints: EndpointSet;
+  readonly cluster: ClusterChoice;
   readonly health: HealthChecks;
   readonly queue: CallQueue;
   readonly budget: RetryBudget;
@@ -103,7 +105,7 @@ export async function attemptAt<T>(
   { timeoutMs, nth, canFailOver, errorsIn }: AttemptPlan<T>,
   callContext: CallContext,
 ): Promise<{ readonly value: T } | Failed> {
-  const { endpoints, health, discovery, condition, limits } = callContext;
+  const { endpoints, cluster, health, discovery, condition, limits } = callContext;
   const { signal } = call;
   const from = begin();
   let ended: AttemptEnd["end"] = "unsent";
@@ -111,6 +113,7 @@ export async function attemptAt<T>(
     signal?.throwIfAborted();
     const request = requestOf(call, { timeoutMs, attempt: nth });
     discovery?.poll();
+    cluster.poll();
     health.poll();
     const headers = condition ? { ...endpoints.headers, ...condition } : endpoints.headers;
     if (from - endpoint.connectedAt > limits.connectionAgeMaxMs) endpoints.reconnect(endpoint);
@@ -143,7 +146,7 @@ export async function attemptAt<T>(
     }
     if (exchanged.kind !== "responded") discovery?.missed();
     if (exchanged.kind !== "responded" && exchanged.timedOut) ended = "silent";
-    if (codes.includes("rate-limited") || codes.includes("overloaded")) ended = "overloaded";
+    if (errors.some(isUserRateLimit) || codes.includes("overloaded")) ended = "overloaded";
     return result;
   } finally {
     end({ from, end: ended });
@@ -164,9 +167,14 @@ function isUnavailable({ code, data }: KvError): boolean {
 function noteResponse(
   response: HttpResponse,
   { endpoint, from }: { readonly endpoint: Endpoint; readonly from: number },
-  { endpoints, outage, discovery }: CallContext,
+  { endpoints, cluster, outage, discovery }: CallContext,
 ): boolean {
   const refusal = response.status >= 429 ? refusalOf(response) : undefined;
+  if (refusal?.error.data.reason === "other-cluster") {
+    // The connection may be older than a change of the address.
+    endpoints.reconnect(endpoint);
+    cluster.refused();
+  }
   if (refusal?.reachedNoNode === true) {
     endpoints.failed(endpoint, gatewayWaitMs(refusal.error));
     discovery?.missed();

@@ -8,6 +8,7 @@ import type { CallContext } from "./attempt.ts";
 import { BoundedWaits } from "./bounded-waits.ts";
 import { isWrite, type Call, type Performed } from "./call.ts";
 import { CallQueue } from "./call-queue.ts";
+import { ClusterChoice } from "../endpoints/cluster-choice.ts";
 import { Discovery } from "../endpoints/discovery.ts";
 import { EndpointSet } from "../endpoints/endpoints.ts";
 import { exchange } from "../endpoints/exchange.ts";
@@ -62,7 +63,8 @@ export class CallRunner {
       const queue: CallQueue = new CallQueue(limits, { endpoints, router, outage, now });
       const discovery = limits.discoverNodes ? new Discovery({ endpoints, now }) : undefined;
       const health = new HealthChecks(endpoints);
-      return { limits, modules, endpoints, health, queue, budget, outage, discovery };
+      const cluster = new ClusterChoice(endpoints, limits);
+      return { limits, modules, endpoints, cluster, health, queue, budget, outage, discovery };
     });
     this.#callContext = this.#contexts[0] as CallContext;
     this.#sites = sites.length > 1 ? new Sites(this.#contexts) : undefined;

@@ -1,4 +1,5 @@
 import { KvError } from "../../core/errors.ts";
+import { isUserRateLimit } from "../responses/retry-after.ts";
 import { attemptAt, attemptMs, type BucketSite, type CallContext, type Failed } from "./attempt.ts";
 import { isWrite, type Call, type Performed } from "./call.ts";
 import type { Admission, AdmissionFailure, QueueRequest, Reservation } from "./call-queue.ts";
@@ -25,9 +26,10 @@ export async function perform<T>(
       ? (bucketSite.current ?? (await retries.awaitSite(bucketSite)))
       : first;
     retries.useSite(callContext);
-    const { endpoints } = callContext;
+    const { endpoints, cluster } = callContext;
+    if (!cluster.isMade) await cluster.wait(call.timeoutMs, call.signal);
     const { tried, attempt, lastError, mayBeApplied } = retries;
-    const queuedAt = lastError?.code === "rate-limited" ? modules.now() : Infinity;
+    const queuedAt = isUserRateLimit(lastError) ? modules.now() : Infinity;
     let admission = await reserve(call, { tried, begunAt: sharedStart.begunAt }, callContext);
     if (bucketSite && bucketSite.current !== callContext && withdraw(admission, modules.now()))
       continue;

@@ -1,7 +1,7 @@
 import { RETRY_HORIZON_MS } from "../../core/attempts/attempt.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";
-import { gatewayWaitMs, loopPauseMs } from "../responses/retry-after.ts";
+import { gatewayWaitMs, isUserRateLimit, loopPauseMs } from "../responses/retry-after.ts";
 import {
   isQuorumFailure,
   NODE_LOCAL_ERRORS,
@@ -137,7 +137,7 @@ export class Retries {
     if (failed.error.code === "bucket-read-only") return this.#afterReadOnly(failed);
     const hasUntried = endpoints.untried(this.tried) > 0;
     if (failed.retry === "no") throw this.failure(error);
-    if (failed.error.code !== "rate-limited") this.#bucketSite?.missed();
+    if (!isUserRateLimit(failed.error)) this.#bucketSite?.missed();
     // Failing over is free if nothing was sent.
     if (failed.unsent && hasUntried) return;
 
@@ -146,7 +146,7 @@ export class Retries {
     const pauseMs = this.#skipsBackoff(failed)
       ? 0
       : this.#pauseMs(failed.error, { hasUntried, isOutage });
-    if (failed.error.code === "rate-limited") this.#extend(pauseMs, failed.sentAt);
+    if (isUserRateLimit(failed.error)) this.#extend(pauseMs, failed.sentAt);
     else if (isOutage) this.#outageAttempts += 1;
     if (pauseMs >= this.#leftMs(isOutage) || !this.#spend(failed, isOutage)) {
       throw this.failure(error);
@@ -202,7 +202,7 @@ export class Retries {
     this.mayBeApplied ||= isWrite(this.#call) && error.outcome === "unknown";
     if (this.mayBeApplied) this.#unknownSince = Math.min(this.#unknownSince, sentAt);
     // A rate-limited endpoint works, and is avoided only until its `Retry-After` ends.
-    if (error.code !== "rate-limited") this.tried = new Set([...this.tried, endpoint]);
+    if (!isUserRateLimit(error)) this.tried = new Set([...this.tried, endpoint]);
     const requestedWaitMs = gatewayWaitMs(error);
     if (requestedWaitMs !== undefined) {
       // A call without a timeout, such as a change feed's, is a loop that no single header may stop for days.
@@ -242,8 +242,9 @@ export class Retries {
     const isLocal =
       gatewayWaitMs(error) !== undefined || (NODE_LOCAL_ERRORS.has(error.code) && hasUntried);
     const heldMs = Math.min(...endpoints.all.map((endpoint) => this.#heldMs(endpoint)));
-    const retryAfterMs =
-      error.code === "rate-limited" ? endpoints.rateLimitedMs(this.tried) : error.data.retryAfterMs;
+    const retryAfterMs = isUserRateLimit(error)
+      ? endpoints.rateLimitedMs(this.tried)
+      : error.data.retryAfterMs;
     const requestedWaitMs = isLocal ? undefined : retryAfterMs;
     if (requestedWaitMs !== undefined || heldMs > 0) {
       return Math.max(requestedWaitMs ?? 0, heldMs) + modules.random() * limits.backoffMs;
@@ -287,7 +288,7 @@ export class Retries {
   /** @returns whether `attemptsMax` and the retry budget allow another attempt */
   #spend({ error, unsent, isLocal, isCoalesced }: FailedAttempt, isOutage: boolean): boolean {
     const { budget } = this.#context;
-    if (this.#call.isLongPoll === true || error.code === "rate-limited") return true;
+    if (this.#call.isLongPoll === true || isUserRateLimit(error)) return true;
     if (!this.#hasAttemptsLeft()) return false;
     if (unsent || isOutage) return true;
     if (isLocal === true && this.#mayRetryFreely()) {
@@ -322,7 +323,7 @@ function marginMs(
   { error, isOutage }: { readonly error: KvError | undefined; readonly isOutage: boolean },
 ): number {
   const outageMs = isOutage ? MARGIN.outageMsMax : 0;
-  const maxMs = error?.code === "rate-limited" ? MARGIN.limitedMsMax : outageMs;
+  const maxMs = isUserRateLimit(error) ? MARGIN.limitedMsMax : outageMs;
   return Math.min(timeoutMs * MARGIN.share, maxMs);
 }
 

@@ -1,4 +1,4 @@
-import type { MirrorHalf, SiteReport } from "../../core/mirror/site-report.ts";
+import { wasReplaced, type MirrorHalf, type SiteReport } from "../../core/mirror/site-report.ts";
 
 /** A two-way bucket returns to the first site once that has not failed for this long, so that it can catch up first. */
 const RETURN_MS = 60_000;
@@ -17,7 +17,8 @@ export interface SiteView {
  *
  * Invariant: once a mirror is known, a site is chosen only if its half is that mirror or its peer, and has the highest
  * epoch that either has reported. So neither a rebuilt or unrelated cluster nor a source that was replaced by force is
- * chosen, although each of them accepts writes. The only exception is a cluster whose own mirror has been removed.
+ * chosen, although each of them accepts writes. The only exception is a cluster whose own mirror has been removed,
+ * unless either site remembers that its copy was superseded.
  */
 export class SiteChoice {
   /** The half with the highest epoch. */
@@ -27,6 +28,19 @@ export class SiteChoice {
 
   /** @returns the index of the site; undefined if calls must wait */
   choose(views: readonly SiteView[], now: number): number | undefined {
+    const reports = views.map(({ report }) => report);
+    const isOld = reports.map((own, at) => isSuperseded(own, reports[1 - at]));
+    for (const [site, report] of reports.entries()) {
+      const isUsable = report && !isOld[site] && report.mirror?.writable !== false;
+      if (!isUsable || !isOld[1 - site] || !wasPairedWith(reports[1 - site], report)) continue;
+      this.#home = { site, cluster: report.cluster };
+      return site;
+    }
+    const site = this.#byMirrors(views, now);
+    return isOld[site ?? -1] === true ? undefined : site;
+  }
+
+  #byMirrors(views: readonly SiteView[], now: number): number | undefined {
     const halves = views.map(({ report }) => report?.mirror);
     const [first, second] = views.map(({ report }) => report);
     if (this.#known === undefined && first && !first.mirror && !isPeerOf(first, second?.mirror)) {
@@ -61,7 +75,7 @@ export class SiteChoice {
     if (!wasRemoved) return undefined;
     if (report.mirror === undefined) return this.#home?.site;
     this.#known = report.mirror;
-    return this.choose(views, now);
+    return this.#byMirrors(views, now);
   }
 
   /** The site that had the calls, if only its own half of the mirror has been removed. The other gets no more records. */
@@ -96,4 +110,19 @@ export class SiteChoice {
 /** Whether this site has no mirror of the bucket, but is the one that the other's half was paired with. */
 function isPeerOf({ site }: SiteReport, half: MirrorHalf | undefined): boolean {
   return site !== undefined && half?.peerSite === site;
+}
+
+/** Whether a removed mirror shows that the bucket's writes have gone on without this site's copy. */
+function isSuperseded(own: SiteReport | undefined, other: SiteReport | undefined): boolean {
+  // A copy that was only seeded from a third cluster is an ordinary bucket.
+  if (own?.removed?.writable === false)
+    return wasReplaced(own.removed) || other === undefined || wasPairedWith(own, other);
+  if (!own?.removed && !other?.removed) return false;
+  // This site has never learned of a forced promotion.
+  const [ours, theirs] = [own, other].map((report) => report?.mirror ?? report?.removed);
+  return ours !== undefined && theirs?.peerId === ours.id && theirs.epoch > ours.epoch;
+}
+
+function wasPairedWith(own: SiteReport | undefined, { cluster }: SiteReport): boolean {
+  return (own?.mirror ?? own?.removed)?.peerSite?.startsWith(`${cluster}/`) === true;
 }

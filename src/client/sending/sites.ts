@@ -1,10 +1,15 @@
 import { KvError } from "../../core/errors.ts";
-import { MIRROR_HEADER, mirrorCondition, type SiteReport } from "../../core/mirror/site-report.ts";
+import {
+  MIRROR_HEADER,
+  mirrorCondition,
+  SUPERSEDED_COPY,
+  type SiteReport,
+} from "../../core/mirror/site-report.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";
 import { probe } from "../endpoints/exchange.ts";
 import { isJsonObject, jsonOf, refusalOf, type HttpResponse } from "../responses/response.ts";
 import type { BucketSite, CallContext } from "./attempt.ts";
-import type { Call } from "./call.ts";
+import { changesCluster, type Call } from "./call.ts";
 import { CommonSite } from "./common-site.ts";
 import { SiteChoice, type SiteView } from "./site-choice.ts";
 import { clearTimeout, setTimeout } from "../timer.ts";
@@ -49,7 +54,7 @@ export class Sites {
     this.#shared = { sites, silent: new Set(), waiting: 0 };
   }
 
-  /** @returns undefined if the call concerns no bucket's keys */
+  /** @returns undefined if the call concerns no bucket */
   of(call: Call<unknown>): BucketSite | undefined {
     const names = [...new Set(call.keys?.map(({ bucket }) => bucket))];
     if (names.length > 1) {
@@ -60,7 +65,11 @@ export class Sites {
       );
     }
     const name = call.bucket ?? names[0] ?? BUCKET_TARGET.exec(call.target)?.[1];
-    return name === undefined ? undefined : this.#follow(name);
+    if (name === undefined) return undefined;
+    // A bucket can be created while the second site is down.
+    if (changesCluster(call) && this.#buckets.get(name)?.hasMirror !== true)
+      return new FollowedBucket(name, this.#shared, 0);
+    return this.#follow(name);
   }
 
   #follow(name: string): BucketSite {
@@ -84,13 +93,16 @@ class FollowedBucket implements BucketSite {
   readonly #first: CallContext;
   readonly #views: readonly View[];
   readonly #choice = new SiteChoice();
+  readonly #defaultSite: number;
   readonly #createdAt: number;
   /** As `current`, but it outlasts a refusal, so that the calls in the site's queue can stay there. */
   #latest: CallContext | undefined;
   #tick: Promise<void> | undefined;
   #wake: (() => void) | undefined;
 
-  constructor(name: string, shared: Shared) {
+  /** @param defaultSite gets the calls that would otherwise wait, if no site has reported a mirror */
+  constructor(name: string, shared: Shared, defaultSite = -1) {
+    this.#defaultSite = defaultSite;
     this.#name = name;
     this.#shared = shared;
     this.#first = shared.sites[0] as CallContext;
@@ -196,8 +208,11 @@ class FollowedBucket implements BucketSite {
     const { silent } = this.#shared;
     if (views.some((view) => isUnheard(view) && !(hasReport && silent.has(view.site)))) return;
     if (views.some(({ isOutdated }) => isOutdated)) return;
-    this.hasMirror ||= views.some(({ report }) => report?.mirror !== undefined);
-    const view = views[this.#choice.choose(views, this.#first.modules.now()) ?? -1];
+    this.hasMirror ||= views.some(
+      ({ report }) => (report?.mirror ?? report?.removed) !== undefined,
+    );
+    const chosen = this.#choice.choose(views, this.#first.modules.now());
+    const view = views[chosen ?? (this.hasMirror ? -1 : this.#defaultSite)];
     if (view === undefined) {
       this.current = undefined;
       return;
@@ -219,7 +234,8 @@ class FollowedBucket implements BucketSite {
     const states = this.#views.map((view, at) => `site ${at + 1}: ${stateOf(view)}`).join("; ");
     const code = this.hasMirror ? "bucket-read-only" : "unreachable";
     const first = this.#views[0]?.report;
-    const advice = first && !first.mirror ? WITHOUT_MIRROR : "";
+    const advice =
+      first && !first.mirror && first.removed?.writable !== false ? WITHOUT_MIRROR : "";
     const detail = `found no site for the calls of bucket '${this.#name}' (${states})${advice}`;
     return new KvError(code, detail);
   }
@@ -231,6 +247,7 @@ function isUnheard({ report, problem }: View): boolean {
 
 function stateOf({ report, problem }: View): string {
   if (problem !== undefined || report === undefined) return problem ?? "has not responded";
+  if (report.removed?.writable === false) return SUPERSEDED_COPY;
   if (report.mirror === undefined) return "the bucket has no mirror";
   const { id, role, epoch, writable } = report.mirror;
   return `${writable ? "writable" : "read-only"} ${role}, mirror ${id}, epoch ${epoch}`;
@@ -241,13 +258,17 @@ function stateOf({ report, problem }: View): string {
  * @returns the first report, or why there is none
  */
 async function checkSite(site: CallContext, bucket: string): Promise<SiteReport | string> {
-  const { endpoints, discovery, outage, modules } = site;
+  const { endpoints, cluster, discovery, outage, modules } = site;
+  if (!cluster.isMade) await cluster.wait(FIRST_CHECK_MS);
+  cluster.poll();
   discovery?.poll();
   const query = async (endpoint: Endpoint): Promise<SiteReport> => {
     const sentAt = modules.now();
     const path = `/v1/mirrors/${bucket}/replication`;
     const response = await probe(endpoint.priorityPool, path, endpoints.headers);
     const report = response && reportIn(response);
+    if (response && !report && refusalOf(response).error.data.reason === "other-cluster")
+      cluster.refused();
     if (report === undefined) throw new Error(`${endpoint.url} ${problemIn(response)}`);
     outage.end(sentAt);
     return report;

@@ -62,6 +62,7 @@ test("a call fails at once if the wait exceeds its timeout, and its error has th
   const [error, ms] = await network.timed(errorOf(client.get("k")));
   expect([error.data.retryAfterMs, ms]).toEqual([86_400_000, 1]);
   expect(error.message).toContain("retry after 86400 s");
+  expect([error.code, error.outcome]).toEqual(["rate-limited", "unknown"]);
   // One header does not disable the client.
   network.serve = () => found("v");
   expect((await network.timed(client.get("k")))[1]).toBe(1);

@@ -13,7 +13,7 @@ const [EAST, WEST] = [1, 2];
 const BUCKET = "default" as BucketName;
 const QUORUM = { needed: 2, acked: 2, epoch: 1 };
 
-type Half = Pick<Mirror, "id" | "peerId" | "peerSite" | "role" | "epoch" | "phase">;
+type Half = Pick<Mirror, "id" | "peerId" | "peerSite" | "role" | "epoch" | "phase" | "wasWritable">;
 const east = (role: Half["role"], epoch: number, phase: Half["phase"] = "active"): Half => ({
   id: "e",
   peerId: "w",
@@ -446,4 +446,54 @@ test("the default timeout and lease outlast a planned failover of 10 s", async (
   await net.run(writing);
   await net.run(Promise.allSettled([kv.tryLock("l")]));
   expect(net.requests.map(({ url }) => url.searchParams.get("ttl"))).toContain("30");
+});
+
+function removed(half: Half): Half {
+  return { ...half, phase: "removed", wasWritable: half.role === "source" };
+}
+
+test.each([
+  ["a migration", removed(east("target", 2)), removed(west("source", 2)), "west"],
+  ["no promotion", removed(east("source", 1)), removed(west("target", 1)), "east"],
+  ["an unnoticed promotion", removed(east("source", 1)), removed(west("source", 2)), "west"],
+  ["the old source's return", east("source", 1), removed(west("source", 2)), "west"],
+  ["a forced promotion back", east("source", 3, "waiting"), removed(west("source", 2)), "east"],
+  [
+    "a third cluster's copy",
+    removed({ ...UNRELATED, role: "target", epoch: 1 }),
+    undefined,
+    "east",
+  ],
+])(
+  "with a removed mirror after %s, a new client finds the current copy",
+  async (_, first, second, site) => {
+    const { read } = await open(first, second);
+    expect(await read()).toBe(site);
+  },
+);
+
+test("a superseded copy gets no calls while its successor is down", async () => {
+  const { a, net, kv } = await open(removed(east("target", 2)), undefined);
+  a.hasOthers = true;
+  net.stop(WEST);
+  expect((await net.run(errorOf(kv.get("k")))).message).toContain("superseded");
+});
+
+test("a client that was idle during a whole migration does not read the old copy", async () => {
+  const { a, b, net, read } = await open(undefined, undefined);
+  await read();
+  await net.pass(60_000);
+  [a.mirror, b.mirror] = [removed(east("target", 2)), removed(west("source", 2))];
+  expect(await read()).toBe("west");
+});
+
+test("admin changes a bucket at its site, and creates one at the first while the second is down", async () => {
+  const { net, kv } = await open(east("target", 2), west("source", 2));
+  await net.run(kv.admin.putBucket(BUCKET, {}));
+  net.stop(WEST);
+  await net.run(kv.admin.putBucket("new", {}));
+  expect(net.requests.filter((each) => !isCheck(each)).map(({ port }) => port)).toEqual([
+    WEST,
+    EAST,
+  ]);
 });

@@ -2,6 +2,7 @@ import net from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { onTestFinished, vi } from "vitest";
 import { KvClient, type ClientOptions } from "../../../../src/client/client.ts";
+import { PROBE_AGENT } from "../../../../src/client/endpoints/health-checks.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import type { Reply } from "../../../support/fakes/fake-node.ts";
 import { manualClock } from "../../../support/manual-clock.ts";
@@ -21,6 +22,8 @@ export class VirtualEndpoints {
   /** How long a response takes. */
   delayMs: (request: Arrival) => number = () => 1;
   requests: Arrival[] = [];
+  /** Otherwise a client's queries for the endpoints' cluster get 404, as from a proxy, and are not recorded. */
+  servesClusterProbes = false;
   /** The number of attempts to connect. */
   connects = 0;
   readonly #failures = new Map<number, string>();
@@ -102,6 +105,9 @@ export class VirtualEndpoints {
 
   #connect(port: number): MemorySocket {
     const socket: MemorySocket = new MemorySocket((request) => {
+      const isProbe = request.headers.get("user-agent") === PROBE_AGENT;
+      if (isProbe && request.url.pathname === "/v1/cluster" && !this.servesClusterProbes)
+        return queueMicrotask(() => socket.respond({ status: 404 }));
       const arrival = { ...request, port, at: performance.now() };
       this.requests.push(arrival);
       const reply = this.#forgotten.get(socket) ?? this.serve(arrival);
