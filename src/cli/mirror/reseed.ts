@@ -128,7 +128,7 @@ async function freezeAndSave(
 
 async function compare(
   status: MirrorStatus,
-  { client }: MirrorContext,
+  { client, output }: MirrorContext,
   { write, until = Infinity }: { write?: (line: string) => Promise<void>; until?: number },
 ): Promise<Frozen> {
   const { bucket } = status;
@@ -153,6 +153,10 @@ async function compare(
     }
     after = page.next;
   } while (after !== null && performance.now() < until);
+  if (status.unmergeable === true)
+    await output.warn(
+      `'${bucket}' has detached, so the peer cannot merge this site's changes. After the reseed, run 'kv mirror reapply' there with the saved file, and review its ${saved.conflict} conflict and ${saved["peer-only"]} peer-only keys: those that were deleted here come back`,
+    );
   return found;
 }
 

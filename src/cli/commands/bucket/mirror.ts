@@ -11,10 +11,12 @@ import { add, bucketsToAdd, type AddFlags } from "../../mirror/add.ts";
 import { bucketsText, forEachBucket, type MirrorContext } from "../../mirror/context.ts";
 import { MirrorClient } from "../../mirror/mirror-client.ts";
 import { cancelPromotion, forcePromotion, promote } from "../../mirror/promote.ts";
+import { reapply } from "../../mirror/reapply.ts";
 import { needsReseed, previewReseed, reseed } from "../../mirror/reseed.ts";
 import { showDetails, showMirrors } from "../../mirror/show.ts";
 import { verify } from "../../mirror/verify.ts";
 import { openClient } from "../../open-client.ts";
+import { openSource } from "../../rows/source.ts";
 import { explicitTimeout } from "../../settings/apply.ts";
 import type { Shell } from "../../shell.ts";
 
@@ -44,8 +46,7 @@ type Define = (name: string, run: Run, all?: All) => KvCommand;
 const RESPONSE_BYTES_MAX = 3 * MIRROR_RESPONSE_BYTES_MAX;
 const WAIT_DOC = "wait until the copy is complete, or until --timeout (24 h) has passed";
 const RETAINED_DOC =
-  "tombstones that a member may keep for the peer before the mirror detaches; 64MiB at most when disk space is low, " +
-  "unlimited in a siblings bucket";
+  "tombstones that a member may keep for the peer before the mirror detaches; 64MiB at most when disk space is low";
 
 export function addMirrorCommands(program: KvCommand, shell: Shell): void {
   const group = program
@@ -72,6 +73,7 @@ export function addMirrorCommands(program: KvCommand, shell: Shell): void {
     .examples("kv mirror ls");
   addChecks(define);
   addFailover(define);
+  addReapply(group.command("reapply <FILE>"), shell);
   for (const command of group.commands as readonly KvCommand[]) addTimeout(command);
 }
 
@@ -247,13 +249,27 @@ function addFailover(define: Define): void {
     .summary("replace this site's copy with the peer's")
     .description(
       "For a diverged or detached mirror. Makes the bucket read-only here, saves every key that could be lost, and " +
-        "then deletes this copy and copies the peer's. Each line of the file has a kind (unreplicated, conflict, " +
-        "superseded, local-only, peer-only or lease), a row for `kv import`, and the versions of both sites. Without --yes, it only counts what it would discard, for about 10 s at most.",
+        "then deletes this copy and copies the peer's. " +
+        "Without --yes, it only counts what it would discard, for about 10 s at most.",
     )
     .requiredOption("--save <FILE>", "new file for the keys that differ")
     .option("--yes", "confirm: the bucket is unavailable here until it is copied")
     .option("--wait", WAIT_DOC)
     .examples("kv mirror reseed orders --save orders.jsonl --yes --wait");
+}
+
+function addReapply(command: KvCommand, shell: Shell): void {
+  command
+    .run(async (output) => {
+      const flags = command.optsWithGlobals<MirrorFlags>();
+      await using source = await openSource(command.args[0] ?? "", shell);
+      await using kv = await openClient(flags);
+      const options = { timeoutMs: flags.timeout, signal: shell.signal };
+      return await reapply(source.chunks, options, { kv, output });
+    })
+    .summary("write a reseed's unreplicated keys")
+    .description("Run it at the peer. Skips keys that have changed since the save.")
+    .examples("kv mirror reapply orders.jsonl");
 }
 
 async function list({ client, output }: MirrorContext): Promise<number> {

@@ -8,10 +8,16 @@ import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { Interrupted } from "../../../../src/cli/exit-code.ts";
 import type { ComparedVersion, Difference } from "../../../../src/cli/mirror/mirror-client.ts";
 import { needsReseed } from "../../../../src/cli/mirror/reseed.ts";
-import { savedKindOf } from "../../../../src/cli/mirror/saved-key.ts";
+import { savedKindOf, savedLine } from "../../../../src/cli/mirror/saved-key.ts";
 import { SOURCE_IS_TAKEN } from "../../../../src/core/mirror/obstacles.ts";
 import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";
-import { FakeNode, problem, type Behaviour } from "../../../support/fakes/fake-node.ts";
+import {
+  FakeNode,
+  found,
+  problem,
+  WRITTEN,
+  type Behaviour,
+} from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
@@ -468,4 +474,27 @@ describe("kv mirror reseed (replaces the local bucket with a copy of the other c
       expect(readFileSync(file, "utf8")).toBe("earlier");
     },
   );
+});
+
+test.each([
+  ["an unchanged key", "applied", found("v", { "kv-write-id": "w1000" }), WRITTEN],
+  ["a rewritten key", "changed", found("v", { "kv-write-id": "newer" }), WRITTEN],
+  ["a deleted key", "changed", problem("key-not-found"), WRITTEN],
+  ["a lost race", "changed", found("v", { "kv-write-id": "w1000" }), problem("condition-unmet")],
+])("reapply counts %s as %s", async (_, result, read, written) => {
+  const file = join(temporaryFolder(), "saved.jsonl");
+  const key = difference("k", [-2], [1]);
+  writeFileSync(file, savedLine("b", "unreplicated", key) + savedLine("b", "conflict", key));
+  await using node = await FakeNode.open(
+    json({ mode: "strong" }),
+    () => read,
+    ({ headers }) => (headers["if-match"] ? written : WRITTEN),
+  );
+  const { stdout } = await kv(["-e", node.url, "mirror", "reapply", file, "-o", "json"]);
+  expect(JSON.parse(stdout.toString())).toEqual({
+    applied: 0,
+    changed: 0,
+    ignored: 1,
+    [result]: 1,
+  });
 });
