@@ -196,5 +196,16 @@ async function ifConditionMet(touch: Promise<TouchResult>): Promise<TouchResult 
 
 /** Without a callback, a failure becomes an unhandled rejection rather than going unnoticed. */
 function report<Result>(work: Promise<Result>, callback: Callback<Result> | undefined): void {
-  void work.then((result) => callback?.(null, result), callback);
+  void work.catch(throwWithoutId).then((result) => callback?.(null, result), callback);
+}
+
+/** Express logs a store's errors, and a session id is a credential. The client may be shared, so its options are no help. */
+function throwWithoutId(error: unknown): never {
+  // Not `instanceof KvError`: the client may come from the other of the two packages.
+  if (error instanceof Error && error.name === "KvError") {
+    const hide = (text = ""): string => text.replace(/key '.*' in bucket/, "a key in bucket");
+    const { key: _, ...data } = (error as KvError).data;
+    Object.assign(error, { data, message: hide(error.message), stack: hide(error.stack) });
+  }
+  throw error;
 }

@@ -1,6 +1,8 @@
 // Errors say which call failed.
 import { inspect } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
+import session from "express-session";
+import { createSessionStore } from "../../../../src/client/adapters/express-session.ts";
 import { KvClient } from "../../../../src/client/client.ts";
 import { FakeNode, found, problem, type Behaviour } from "../../../support/fakes/fake-node.ts";
 import { errorOf } from "../support.ts";
@@ -56,4 +58,13 @@ test("an error has the key as it was at the call, without control characters", a
   const failing = [errorOf(kv.get(key)), errorOf(kv.get("a\n"))];
   key.fill(0);
   for (const { message } of await Promise.all(failing)) expect(message).toMatch(/key 'a%0a'/i);
+});
+
+test("the session store keeps session ids out of its errors, whatever the client's options", async () => {
+  const store = createSessionStore(session, { client: await connect(true), bucket });
+  for (const method of ["get", "destroy"] as const) {
+    const error = await new Promise((resolve) => store[method](KEY, resolve));
+    expect(error).toMatchObject({ code: "forbidden", data: { bucket } });
+    expect(inspect(error, { depth: null })).not.toContain(KEY);
+  }
 });
