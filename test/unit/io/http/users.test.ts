@@ -369,7 +369,7 @@ test.for([
   },
 );
 
-test("a listing counts towards the rate limit by the records that it scans", async () => {
+test("the records that a listing scans delay the user's listings, but no other request", async () => {
   await api.drain();
   const page = { keys: [], cursor: undefined, quorum: { needed: 2, acked: 2, epoch: 1 } };
   // All 10 listings run before one pays, and each then pays one second of the rate.
@@ -386,6 +386,8 @@ test("a listing counts towards the rate limit by the records that it scans", asy
   await Promise.all(responses);
   const { status, headers } = await poll();
   expect([status, Number(headers.get("retry-after")) <= 11]).toEqual([429, true]);
+  const read = { headers: { authorization: `Bearer ${token}` } };
+  expect((await fetchFrom(api, "/v1/kv/default/k", read)).status).not.toBe(429);
 });
 
 test("each operation of a batch counts towards the user's rate limit, which blocks only that user's data requests", async () => {

@@ -12,11 +12,13 @@ import type { Telemetry } from "../../../../ports/telemetry.ts";
  */
 const LEASE_PRIORITIES = ["renewal", "release-or-ttl", "conditional-delete"] as const;
 
-/** Which of a user's two token buckets a request draws from, and with which priority. */
-export type Allowance = "general" | (typeof LEASE_PRIORITIES)[number];
+/** Which of a user's token buckets a request draws from, and with which priority. */
+export type Allowance = "general" | "listing" | (typeof LEASE_PRIORITIES)[number];
 
 interface UserState {
   readonly general: RateLimit;
+  /** The work of listings, which delays only further listings. */
+  readonly scans: RateLimit;
   readonly leases: RateLimit;
   readonly logLimiter: LogRateLimiter;
 }
@@ -37,9 +39,10 @@ export class UserRates {
     if (requestsPerSecond === undefined) return;
     const state = this.#stateOf(user, requestsPerSecond);
     const now = performance.now();
+    const scanWaitMs = allowance === "listing" ? state.scans.take(0, now) : undefined;
     const retryAfterMs =
-      allowance === "general"
-        ? state.general.take(operations, now)
+      allowance === "general" || allowance === "listing"
+        ? (scanWaitMs ?? state.general.take(operations, now))
         : state.leases.take(operations, now, LEASE_PRIORITIES.indexOf(allowance));
     if (retryAfterMs === undefined) return;
     const { log, metrics } = this.#telemetry;
@@ -56,6 +59,7 @@ export class UserRates {
       state = {
         logLimiter: new LogRateLimiter({ perSecond: 1 / 60, burst: 1 }),
         general: new RateLimit(requestsPerSecond),
+        scans: new RateLimit(requestsPerSecond),
         leases: new RateLimit(requestsPerSecond, { priorities: LEASE_PRIORITIES.length }),
       };
       this.#states.set(user, state);
@@ -63,8 +67,8 @@ export class UserRates {
     return state;
   }
 
-  /** Adds a cost that is known only after the request has run. It never rejects, but delays later requests. */
+  /** Adds a cost that is known only after a listing has run. It never rejects, but delays later listings. */
   surcharge(user: User, operations: number): void {
-    this.#states.get(user)?.general.surcharge(operations, performance.now());
+    this.#states.get(user)?.scans.surcharge(operations, performance.now());
   }
 }

@@ -26,7 +26,7 @@ export async function handleList(
   const { bucket, query } = parseListTarget(request.url ?? "");
   exchange.access.authorize({ role: "reader", bucket });
   // A listing counts as one operation towards the user's rate limit now, and for the records that it scanned later.
-  exchange.access.charge(1);
+  exchange.access.charge(1, "listing");
   checkKvHeaders(request);
   rejectConditionalHeaders(request, "read");
   const parameters = parseQuery(query, "list");
@@ -66,7 +66,7 @@ export async function handleList(
     withValues,
     withMetadata,
   });
-  // `work` is the number of records scanned. This charge never rejects, but delays the user's next requests.
+  // `work` is the number of records scanned. This charge never rejects, but delays the user's next listings.
   exchange.access.surcharge(Math.floor((page.work ?? 0) / RECORDS_PER_OPERATION));
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
   headers.push("KV-Quorum", quorumText(page.quorum));
