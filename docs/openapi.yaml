@@ -4055,6 +4055,7 @@ components:
                 A fingerprint that is equal on nodes with the same users; null if no users are configured and every
                 client has full access.
               type: [string, "null"]
+            refusal: { type: string, description: Why the node refuses all clients. }
         epoch: { $ref: "#/components/schemas/Epoch" }
         epochHash: { $ref: "#/components/schemas/EpochHash" }
         documentVersion: { $ref: "#/components/schemas/DocumentVersion" }
@@ -4520,7 +4521,7 @@ components:
         code: { description: "One of `x-error-codes`; its `type` explains it.", type: string }
         reason:
           description: >-
-            The precise cause of `starting-or-draining`: `starting`, `draining`, `left-cluster`, `no-majority`,
+            The precise cause of `starting-or-draining`: `starting`, `draining`, `left-cluster`, `no-majority`, `unprotected`,
             `config-stale`, `peers-outdated`, `paused` or `other-cluster`. Absent if the node relays the error of another node.
             For `condition-unmet`: `superseded`. Later releases may add values.
           type: string

@@ -6,6 +6,7 @@ services:
     extends: { file: base.yml, service: hardened-with-tmp }
     environment:
       KV_ACCEPT_DATA_LOSS:
+      KV_ALLOW_ANONYMOUS:
       KV_ANTI_ENTROPY_EVERY_MS:
       KV_ANTI_ENTROPY_KEYS_PER_SECOND:
       KV_BACKGROUND_REPAIRS_MAX:
@@ -30,6 +31,7 @@ services:
       KV_HEARTBEAT_EVERY_MS:
       KV_LOG_LEVEL:
       KV_MIRROR_CA:
+      KV_MIRROR_CLIENT_CA:
       KV_MIRROR_PROXY:
       KV_MIRROR_TOKENS:
       KV_OPERATIONS_MAX:

@@ -115,6 +115,7 @@ export const ERROR_REASONS = [
   "peers-outdated",
   "paused",
   "other-cluster",
+  "unprotected",
   "superseded",
 ] as const;
 

@@ -23,21 +23,29 @@ const GUARDS: readonly Guard[] = [
   },
 ];
 
+export const SAME_OPTIONS = "Give every node the same --users and --tls-clients.";
+
 /** Finds nodes that skip an authentication that others require: any one of them exposes all keys. */
 export function accessProblems(statuses: readonly ClusterStatus[]): Problem[] {
   // Older releases do not report their access settings.
   const reported = statuses.flatMap(({ access, node }) =>
     access === undefined ? [] : { node, access },
   );
-  return GUARDS.flatMap(({ isEnabled, lacking, option }) => {
+  const refusing = reported.flatMap(({ access: { refusal }, node }) =>
+    refusal === undefined
+      ? []
+      : { node, what: `${node} refuses all clients: ${refusal}`, advice: SAME_OPTIONS },
+  );
+  const open = GUARDS.flatMap(({ isEnabled, lacking, option }) => {
     const guarded = reported.filter(({ access }) => isEnabled(access)).map(({ node }) => node);
     if (guarded.length === 0) return [];
     return reported
-      .filter(({ access }) => !isEnabled(access))
+      .filter(({ access }) => !isEnabled(access) && access.refusal === undefined)
       .map(({ node }) => ({
         node,
         what: `${node} ${lacking}, unlike ${guarded.join(", ")}`,
         advice: `Restart ${node} with ${option}.`,
       }));
   });
+  return [...refusing, ...open];
 }

@@ -1,3 +1,4 @@
+import { SAME_OPTIONS } from "./access-problems.ts";
 import { dnsRemedy } from "./network/dns.ts";
 import { remedyForRefused } from "./refusals.ts";
 import { about, type EndpointReport, type Problem } from "./report.ts";
@@ -14,6 +15,10 @@ function problemsOf({ endpoint, state, reason, status }: EndpointReport): readon
     case "ready":
       return [];
     case "not-ready":
+      // Only a node that refuses all clients withholds its status. If that is known, `accessProblems` reports it.
+      if (status?.access?.refusal !== undefined) return [];
+      if (reason?.includes("--allow-anonymous") === true)
+        return [{ what: `${endpoint} refuses all clients${why}`, advice: SAME_OPTIONS }];
       return [notReady({ endpoint, status, why })];
     case "refused":
       return [

@@ -23,6 +23,7 @@ import { Diagnostics } from "./io/debug/diagnostics.ts";
 import { Console } from "./io/http/console/console.ts";
 import { ownReport } from "./io/http/response/node-report.ts";
 import { HttpApi } from "./io/http/http-api.ts";
+import { AccessGate } from "./io/http/access/access-gate.ts";
 import { KnownUsers } from "./io/http/access/known-users.ts";
 import type { CheckedStorage } from "./io/level/checked-storage.ts";
 import { CompactionPriority } from "./io/level/compaction-priority.ts";
@@ -91,6 +92,8 @@ interface ProcessResources {
   /** The HTTP client for other clusters, with which buckets are mirrored. */
   readonly mirrorLink: HttpMirrorLink;
   readonly dev: DevNodes;
+  /** A worker has none: it runs only while its member's is open. */
+  readonly gate?: AccessGate;
   /** Set on a member that has workers. */
   readonly workers?: WorkerPool | undefined;
   /** Set in a worker: how it relays to its member the requests that it cannot serve itself. */
@@ -122,8 +125,10 @@ export async function startNode(
   const common = await openResources(config);
   // The node is opened with the worker pool, and the pool needs the node once it starts, so it gets a callback.
   let opened: ServedNode | undefined;
-  const workers = createWorkers(config, { ...common, mainFile, member: () => asMember(opened) });
-  const resources: ProcessResources = { ...common, dev, workers };
+  const gate = new AccessGate(config, common.telemetry.log);
+  const member = (): Node => asMember(opened);
+  const workers = createWorkers(config, { ...common, gate, mainFile, member });
+  const resources: ProcessResources = { ...common, dev, gate, workers };
   const { certificates, mirrorLink, telemetry, traffic, users } = resources;
   // Becomes `RunningNode.stopped`.
   const ended = deferred();
@@ -142,7 +147,11 @@ export async function startNode(
   if (storage !== undefined) telemetry.onScrape(() => showLevelStats(storage.stats(), telemetry));
   let draining = false;
   // `mark` is a fingerprint of the users file, by which operators find a node whose file is outdated.
-  const access = (): AccessView => ({ clients: config.tlsClients, users: users?.mark });
+  const access = (): AccessView => ({
+    clients: config.tlsClients,
+    users: users?.mark,
+    refusal: gate.refusal(),
+  });
   const credentials = watchCredentials(config, { ...resources, clock: systemClock });
   const view = liveView(config, {
     access,
@@ -423,6 +432,7 @@ async function openCoordinator(
     mirrorLink: resources.mirrorLink,
     secret,
   });
+  resources.gate?.attach(node);
   return { node, storage: undefined };
 }
 
@@ -451,6 +461,7 @@ async function openMember(
       secret: resources.secret,
       onStorageError,
     });
+    resources.gate?.attach(node);
     // Opening has checked the cluster and node id that are stored in the database. Record them in a file too, so that a
     // salvage still knows whose database this is if that entry is corrupt.
     await recordOwner(data, owner).catch((err: unknown) =>
@@ -511,7 +522,7 @@ async function startupChecked(node: ServedNode): Promise<void> {
 function transportOf(
   config: Config,
   { clock, rng }: { readonly clock: Clock; readonly rng: Rng },
-  { secret, telemetry, certificates }: ProcessResources,
+  { secret, telemetry, certificates, gate }: ProcessResources,
 ): Transport {
   const transport = new PeerTransport(
     {
@@ -520,7 +531,7 @@ function transportOf(
       address: config.role === "member" ? config.peerListen : undefined,
       payloadBytesMax: payloadBytesMax(MERGED_SIBLINGS_BYTES_MAX),
     },
-    { clock, rng, telemetry, certificates },
+    { clock, rng, telemetry, certificates, gate },
   );
   telemetry.onScrape(() => transport.showState());
   return transport;
@@ -528,11 +539,11 @@ function transportOf(
 
 /** @returns undefined if the node does not use TLS. */
 async function certificatesOf(
-  { tlsCert, tlsKey, tlsCa }: Config,
+  { tlsCert, tlsKey, tlsCa, mirrorClientCa }: Config,
   modules: WatchedFilesModules,
 ): Promise<Certificates | undefined> {
   if (tlsCert === undefined || tlsKey === undefined) return undefined;
-  return Certificates.open({ tlsCert, tlsKey, tlsCa }, modules);
+  return Certificates.open({ tlsCert, tlsKey, tlsCa, mirrorClientCa }, modules);
 }
 
 interface Deferred {

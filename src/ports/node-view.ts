@@ -78,6 +78,8 @@ export interface AccessView {
   readonly clients: string;
   /** A fingerprint that is equal on nodes with the same users; undefined if every client has full access. */
   readonly users: string | undefined;
+  /** Set while the node refuses all clients, because its authentication is weaker than its cluster's. */
+  readonly refusal?: string | undefined;
 }
 
 /** The progress of the cluster's upgrade to this node's release. */

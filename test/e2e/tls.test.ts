@@ -162,6 +162,20 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
     await waitConnected(cluster.node("n3"));
   });
 
+  test("a member that restarts without --tls-clients verified serves nobody, and kv status names it", async () => {
+    const n3 = cluster.node("n3");
+    await n3.stop();
+    n3.start({ env: { KV_TLS_CLIENTS: "any" } });
+    await waitFor("the refusal", () => /refuses all clients/.exec(n3.log())?.[0]);
+    const status = async (): Promise<string> =>
+      String((await runKv(["status"], { ca: testCa.ca, ...clientCertificate })).stdout);
+    await expect.poll(status, { timeout: 60_000 }).toContain("n3 refuses all clients");
+    const response = await fetch(`${n3.url}/v1/kv/default/k`);
+    expect(await response.json()).toMatchObject({ status: 503, reason: "unprotected" });
+    await n3.restart();
+    await waitConnected(n3);
+  });
+
   test("health probes and error pages need no client certificate", async () => {
     for (const path of ["/livez", "/readyz", "/v1/errors/forbidden"]) {
       const socket = await dial(cluster.node("n1").url, { ca: await readText(testCa.ca) });

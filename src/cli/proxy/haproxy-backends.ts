@@ -49,6 +49,13 @@ backend any from front
     ${CLOSED_REPLY}
     ${pool(servers, socket)}
 
+backend any_read from front
+    balance roundrobin
+    retry-on conn-failure empty-response response-timeout 503 504
+    http-request set-timeout server ${longTimeout} if { var(txn.patient) -m bool }
+    ${CLOSED_REPLY}
+    ${pool(servers, socket)}
+
 # ---- streams -----------------------------------------------------------------------------------------
 # HAProxy's own errors are events with status 200 here, so that an EventSource reconnects. Any origin may read them:
 # they contain no data, and a failed CORS check also closes an EventSource permanently. The backups are used while

@@ -23,6 +23,12 @@ frontend public from front
     acl large req.body_len gt 1048576
     acl has_write_id req.fhdr(KV-Write-Id) -m len ge 1
 
+    # With this, a node checks a browser's host name (DNS rebinding), and takes no user from the proxy's certificate.
+    # HAProxy hides "Connection: keep-alive", so it is assumed unless the encodings, which no page can set, rule out a browser.
+    http-request set-header Quorate-Proxy "http keep-alive"
+    http-request set-header Quorate-Proxy http if { req.hdr(Accept-Encoding) -m found } !{ req.hdr(Accept-Encoding) -m beg deflate identity }
+    http-request set-header Quorate-Proxy https if { ssl_fc }
+
     # ---- ids: one request id for both logs and the response; the client's id is used if it is valid ---
     http-request set-var(txn.request_id) req.fhdr(KV-Request-Id) if { req.fhdr(KV-Request-Id) -m reg ^[A-Za-z0-9._:-]{1,64}$ }
     http-request set-var(txn.request_id) uuid() if !{ var(txn.request_id) -m found }
@@ -118,6 +124,7 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
     http-after-response del-header X-Own
 
     use_backend stream if { var(txn.stream) -m bool } { method GET }
+    use_backend any_read if { nbsrv(read) eq 0 } !write || { nbsrv(read) eq 0 } reading_post
     use_backend any if { nbsrv(read) eq 0 }
     use_backend write if write !reading_post
     default_backend read`;

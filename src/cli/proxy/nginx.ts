@@ -127,6 +127,8 @@ const TRANSPORT = `    # ---- limits -------------------------------------------
 
     proxy_set_header Host $host;
     proxy_set_header Connection "";
+    # With this, a node checks a browser's host name (DNS rebinding), and takes no user from the proxy's certificate.
+    proxy_set_header Quorate-Proxy "$scheme $http_connection";
     proxy_set_header KV-Request-Id $kv_request_id;
     proxy_set_header KV-Write-Id $kv_write_id;
     proxy_set_header KV-Attempt $kv_attempt;`;

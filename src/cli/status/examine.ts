@@ -27,6 +27,9 @@ export async function examine(
     if (hasCode(error, "unauthenticated", "forbidden", "certificate-untrusted")) {
       return { endpoint, state: "refused", status: null, reason: errorLine(error) };
     }
+    if (error instanceof KvError && error.data.reason === "unprotected") {
+      return { endpoint, state: "not-ready", status: null, reason: error.message };
+    }
     if (isFromOtherServer(error)) {
       return { endpoint, state: "no-node", status: null, reason: errorLine(error) };
     }

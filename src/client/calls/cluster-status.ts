@@ -95,6 +95,8 @@ interface AccessStatus {
   readonly clients: string;
   /** A fingerprint that is equal on nodes with the same users; null: no users, so every client has full access. */
   readonly users: string | null;
+  /** Why the node refuses all clients: its authentication is weaker than its cluster's. */
+  readonly refusal?: string;
 }
 
 interface SalvageLossStatus {

@@ -101,8 +101,10 @@ export const OPTIONS = {
     placeholder: "none|clients|all",
   }),
   users: file(),
+  allowAnonymous: option<boolean>({ default: false, parse: flag, placeholder: "true|false" }),
   mirrorTokens: file(),
   mirrorCa: file(),
+  mirrorClientCa: file(),
   mirrorProxy: option({ default: "none", parse: oneOf("none", "env"), placeholder: "none|env" }),
   console: option({ default: "on", parse: oneOf("on", "off"), placeholder: "on|off" }),
   corsOrigins: option<readonly string[]>({

@@ -29,18 +29,20 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
     "who may connect without TLS while a cluster enables or disables it: clients, or all (clients and peers). Until it is none again, an active attacker can downgrade connections to plaintext",
   users:
     "JSON file of users and their permissions, created by `kv user add` and reloaded when it changes; without it, every client has all permissions",
+  allowAnonymous: "serve clients without the members' --users or --tls-clients verified",
   mirrorTokens:
     "JSON file of the tokens with which this node reads mirrored buckets at other sites; reloaded when it changes",
   mirrorCa:
     "CA certificates (PEM, one or more) used to verify the other sites of mirrors; reloaded when it changes; default: the CAs that Node.js trusts",
+  mirrorClientCa:
+    "CAs (PEM) that sign the other sites' node certificates; trusted only for replication",
   mirrorProxy:
     "env: reach the other sites of mirrors through the proxy in HTTPS_PROXY (https:// only) or HTTP_PROXY, except for the hosts in NO_PROXY. Traffic within the cluster never uses a proxy",
   console:
     "off: do not serve the console at / or the playground. Their pages load without authentication, but fetch their data like any other client",
   corsOrigins:
     "origins allowed to send cross-origin browser requests, such as https://app.example.com; default: none",
-  publicNames:
-    "public host names that browsers may use to reach this node directly when it has no authentication; not needed for other clients, nor usually behind an HTTP proxy",
+  publicNames: "public host names that browsers may use over plain HTTP without --users",
   pidFile: "file that contains the node's process id while it runs",
   logLevel: "lowest severity that is logged: error, warn, info or debug",
   slowOperationMs:

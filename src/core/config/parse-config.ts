@@ -150,9 +150,13 @@ const REQUIRED_PAIRS = [
   ["tlsCert", "tlsKey"],
   ["tlsKey", "tlsCert"],
   ["tlsCa", "tlsCert"],
+  ["mirrorClientCa", "tlsCert"],
 ] as const;
 
 function checkPairs(config: Config): void {
+  // Left in place, it would open the node on the day that --users is forgotten.
+  if (config.allowAnonymous && config.users !== undefined)
+    throw new KvError("option-invalid", "--allow-anonymous contradicts --users; remove one");
   for (const [lower, upper] of ORDERED_PAIRS) {
     if (config[lower] > config[upper]) {
       throw new KvError(

@@ -1,3 +1,4 @@
+import type { Authentication } from "./authentication.ts";
 import { VERSION } from "./build.ts";
 import { withoutPatch } from "./release.ts";
 
@@ -163,6 +164,8 @@ export type KnownFeature = FeatureSent<"known">;
 /** What a node reports about itself when a peer connection is opened. Release 0.1.0 sends no node info. */
 export interface NodeInfo {
   readonly release: string;
+  /** What it requires of its clients. Releases before 0.9.0 omit and ignore it. */
+  readonly authentication?: Authentication | undefined;
   /** Names from {@link FEATURES}, and others that only later releases know. */
   readonly features: readonly string[];
   /**

@@ -16,6 +16,7 @@ interface Credentials {
   readonly cert: string;
   readonly key: string;
   readonly ca: string | undefined;
+  readonly mirrorClientCa?: string | undefined;
 }
 
 /** The file paths, keyed by option name. */
@@ -23,6 +24,7 @@ interface Files {
   readonly tlsCert: string;
   readonly tlsKey: string;
   readonly tlsCa: string | undefined;
+  readonly mirrorClientCa?: string | undefined;
 }
 
 interface CertifiedServerOptions extends ServerOptions {
@@ -31,6 +33,7 @@ interface CertifiedServerOptions extends ServerOptions {
   readonly allowPlaintext: boolean;
 }
 
+const CLIENT_AUTH_USAGE = "1.3.6.1.5.5.7.3.2";
 /** The name of these files in logs and metrics. */
 const WHAT = "certificates";
 
@@ -98,6 +101,22 @@ export class Certificates {
     return server;
   }
 
+  /**
+   * Whether a CA in `--mirror-client-ca` has signed the client's certificate. These CAs stay out of the TLS trust store,
+   * so that their certificates can never count as a member's or a user's. The handshake has proved the client's key.
+   */
+  isMirrorClient(socket: Socket): boolean {
+    const { mirrorClientCa } = this.#credentials;
+    if (mirrorClientCa === undefined || !(socket instanceof TLSSocket)) return false;
+    const client = socket.getPeerX509Certificate();
+    if (client === undefined || !isValidNow(client)) return false;
+    // `keyUsage` is the extended key usage. A certificate without one has no restriction.
+    if (client.keyUsage?.includes(CLIENT_AUTH_USAGE) === false) return false;
+    return parseCertificates(mirrorClientCa).some(
+      (ca) => ca.ca && isValidNow(ca) && client.checkIssued(ca) && client.verify(ca.publicKey),
+    );
+  }
+
   watch(): void {
     this.#watched.start();
   }
@@ -143,6 +162,10 @@ export function certificateNameOf(socket: Socket): string | undefined {
   return typeof name === "string" ? name : undefined;
 }
 
+function isValidNow({ validFrom, validTo }: X509Certificate): boolean {
+  return Date.parse(validFrom) <= Date.now() && Date.now() <= Date.parse(validTo);
+}
+
 async function readCredentials(files: Files): Promise<Credentials> {
   const read = async (name: keyof Files, file: string): Promise<string> => {
     try {
@@ -157,11 +180,13 @@ async function readCredentials(files: Files): Promise<Credentials> {
     read("tlsKey", tlsKey),
     tlsCa === undefined ? undefined : read("tlsCa", tlsCa),
   ]);
-  return { cert, key, ca };
+  const mirrorClientCa =
+    files.mirrorClientCa && (await read("mirrorClientCa", files.mirrorClientCa));
+  return { cert, key, ca, mirrorClientCa };
 }
 
 /** Validates each file separately, because OpenSSL silently skips an invalid CA file, and its errors name no file. */
-function check({ cert, key, ca }: Credentials, files: Files): void {
+function check({ cert, key, ca, mirrorClientCa }: Credentials, files: Files): void {
   const attempt = (name: keyof Files, rejection: string, parse: () => unknown): void => {
     try {
       parse();
@@ -174,6 +199,10 @@ function check({ cert, key, ca }: Credentials, files: Files): void {
   // An empty file too: Node.js would take it for no CA, and trust its public ones.
   if (ca !== undefined)
     attempt("tlsCa", "contains no PEM certificate, or a corrupt one", () => checkCaBundle(ca));
+  if (mirrorClientCa !== undefined)
+    attempt("mirrorClientCa", "contains no PEM certificate, or a corrupt one", () =>
+      checkCaBundle(mirrorClientCa),
+    );
   attempt("tlsKey", "cannot be used with --tls-cert", () => createSecureContext({ cert, key, ca }));
 }
 
@@ -195,7 +224,9 @@ function unusableFileError(
 }
 
 function isSame(a: Credentials, b: Credentials): boolean {
-  return a.cert === b.cert && a.key === b.key && a.ca === b.ca;
+  return (
+    a.cert === b.cert && a.key === b.key && a.ca === b.ca && a.mirrorClientCa === b.mirrorClientCa
+  );
 }
 
 /** The first byte of every TLS connection. No HTTP request begins with it. */

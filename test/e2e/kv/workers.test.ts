@@ -276,6 +276,15 @@ describe.skipIf(!needs("openssl"))("one member with two workers, TLS and users",
     await Promise.all([root, slow, nobody].map((client) => client.destroy()));
   });
 
+  test("a certificate identifies no user if a proxy has sent the request", async () => {
+    for (const path of ["/v1/cluster", "/v1/kv/made/k"]) {
+      const statusWith = async (name: string): Promise<number> =>
+        (await fetch(url + path, { method: "HEAD", headers: { [name]: "x" } })).status;
+      const names = ["kv-request-id", "quorate-proxy", "x-forwarded-for"];
+      expect(await Promise.all(names.map(statusWith))).toEqual([200, 401, 401]);
+    }
+  });
+
   test("a rate limit of 20 is one limit, for one connection and for six", async () => {
     const tls = tlsOf("slow");
     const clients = Array.from({ length: 6 }, () => new Client(url, tls));

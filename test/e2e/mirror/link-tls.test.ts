@@ -1,4 +1,6 @@
 // The HTTPS client with which a mirror calls the other cluster, against a server that echoes the request.
+import { readFileSync } from "node:fs";
+import { Client } from "undici";
 import { expect, onTestFinished, test } from "vitest";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { messageOf } from "../../../src/core/errors.ts";
@@ -40,4 +42,37 @@ test("a mirror needs both --mirror-ca and a client certificate to reach a cluste
   expect(await request(undefined, certificates)).toContain("not trusted (check --mirror-ca");
   expect(await request(testCa.ca)).toContain("denied access: no certificate was sent");
   expect(await request(testCa.ca, certificates)).toBe("echo");
+});
+
+test("a certificate from --mirror-client-ca counts only on the replication route", async () => {
+  // The manual gives every CA the same name.
+  const create = (): CertificateAuthority => CertificateAuthority.create(temporaryFolder(), "ca");
+  const [own, otherSite, unknown] = [create(), create(), create()];
+  const { cert: tlsCert, key: tlsKey } = own.issue("IP:127.0.0.1");
+  const api = await startApi({
+    certificates: await Certificates.open(
+      { tlsCert, tlsKey, tlsCa: own.ca, mirrorClientCa: otherSite.ca },
+      { clock: systemClock, telemetry: new RecordingTelemetry() },
+    ),
+    options: { tlsClients: "verified" },
+    mirrors: { serve: async (_, bytes) => bytes },
+  });
+  const statusesWith = async (issuer: CertificateAuthority): Promise<number[]> => {
+    const { cert, key } = issuer.issue("DNS:client");
+    const connect = { ca: readFileSync(own.ca), cert: readFileSync(cert), key: readFileSync(key) };
+    const client = new Client(`https://127.0.0.1:${api.address.port}`, { connect });
+    onTestFinished(() => client.destroy());
+    const pull = { method: "POST", path: "/v1/mirrors/carts/replication", body: "x" };
+    const statuses: number[] = [];
+    // The last one resumes the TLS session.
+    for (const request of [pull, pull, { method: "GET", path: "/v1/cluster", reset: true }, pull]) {
+      const { body, statusCode } = await client.request(request);
+      await body.dump();
+      statuses.push(statusCode);
+    }
+    return statuses;
+  };
+  expect(await statusesWith(own)).toEqual([200, 200, 200, 200]);
+  expect(await statusesWith(otherSite)).toEqual([200, 200, 403, 200]);
+  expect(await statusesWith(unknown)).toEqual([403, 403, 403, 403]);
 });

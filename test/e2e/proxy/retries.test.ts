@@ -413,7 +413,10 @@ test.skipIf(!needs(HAPROXY.program))(
   async () => {
     const { proxy, port, forwarded } = await startProxyWithStubs(
       HAPROXY,
-      ({ method }, nth) => (nth === 1 ? "reset" : method === "PUT" ? NO_CONTENT : FOUND),
+      ({ method, target }, nth) => {
+        if (nth === 1) return target.endsWith("late") ? nodeError(504) : "reset";
+        return method === "PUT" ? NO_CONTENT : FOUND;
+      },
       { isReady: false },
     );
     await waitFor("HAProxy to find no node ready", async () => {
@@ -427,6 +430,7 @@ test.skipIf(!needs(HAPROXY.program))(
     const attempts = forwarded.map(({ headers }) => headers["kv-attempt"]);
     // The GET, its retry, the PUT, its retry. Only a write's retry is marked.
     expect(attempts).toEqual([undefined, undefined, undefined, "2"]);
+    expect(await send({ port, target: `${KEY_PATH}-late` })).toMatchObject(FOUND);
   },
 );
 

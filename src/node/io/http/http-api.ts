@@ -11,7 +11,8 @@ import type { NodeView } from "../../../ports/node-view.ts";
 import { certificateRejection, type Certificates } from "../certificates.ts";
 import { listen } from "../listen.ts";
 import { AuditLog } from "./access/audit-log.ts";
-import { UserAccess } from "./access/request-access.ts";
+import { accessRefusal } from "./response/node-report.ts";
+import { anonymousAccess, UserAccess, type RequestAccess } from "./access/request-access.ts";
 import { ClientBytes } from "./request/client-bytes.ts";
 import { Cors } from "./access/cors.ts";
 import type { Console } from "./console/console.ts";
@@ -110,6 +111,7 @@ export class HttpApi {
   readonly #clientBytes: ClientBytes;
   readonly #audit: AuditLog;
   readonly #rates: UserRates;
+  readonly #anonymous: RequestAccess;
   readonly #cors: Cors;
   /** The earliest time at which a request may have been sent. A write that waited in a paused process may be stale. */
   readonly #sendTimes: SendTimes;
@@ -135,13 +137,14 @@ export class HttpApi {
     this.#clientBytes = new ClientBytes(options, modules);
     this.#audit = new AuditLog(modules.telemetry.log);
     this.#rates = new UserRates(modules.telemetry);
+    this.#anonymous = anonymousAccess(() => accessRefusal(modules.view));
     this.#cors = new Cors(options);
     this.#sendTimes = new SendTimes(modules.clock);
     const { certificates, users, view } = modules;
     this.#originGuard = new OriginGuard(options, {
       cors: this.#cors,
-      // Anyone who can reach the node has full access.
-      isUnprotected: users === undefined && (certificates === undefined || this.#allowPlaintext),
+      hasUsers: users !== undefined,
+      acceptsPlaintext: certificates === undefined || this.#allowPlaintext,
       isMember: (host) =>
         view.clusterConfig.layout.members.some(({ address }) => address.host === host),
     });
@@ -294,14 +297,31 @@ export class HttpApi {
       this.#requireWritableSite(exchange, String(mirrorHeader));
 
     // 4. The route parses the rest, runs the operation and responds.
+    const isUndecided =
+      exchange.access === this.#anonymous && this.#modules.view.state === "starting";
+    if (isUndecided && (route.isForWorkers === true || (method !== "GET" && method !== "HEAD")))
+      return this.#handleOnceStarted(exchange, route);
     return route.handle(exchange, this.#modules);
   }
 
-  #certificateRejectionOf({ request: { socket } }: Exchange): string | undefined {
+  /**
+   * A starting node may yet learn that its cluster requires authentication, and a request that waited inside its route
+   * would then run. Reads of the node's state need not wait, because their access is checked again at the response.
+   */
+  async #handleOnceStarted(exchange: Exchange, route: Route): Promise<void> {
+    const timeoutMs =
+      Number(/[?&]timeout=(\d+)/.exec(exchange.request.url ?? "")?.[1]) || undefined;
+    await this.#modules.operations.caughtUp("not-applied", timeoutMs);
+    exchange.access.recheck();
+    return route.handle(exchange, this.#modules);
+  }
+
+  #certificateRejectionOf({ request: { socket, url = "" } }: Exchange): string | undefined {
     if (this.#options.tlsClients !== "verified") return undefined;
-    return (
-      RELAYED_CLIENTS.get(socket)?.certificateRejection ?? this.#certificateRejections.get(socket)
-    );
+    const rejection =
+      RELAYED_CLIENTS.get(socket)?.certificateRejection ?? this.#certificateRejections.get(socket);
+    if (rejection === undefined || routeOf(url)?.isForMirrors !== true) return rejection;
+    return this.#modules.certificates?.isMirrorClient(socket) === true ? undefined : rejection;
   }
 
   /** Whether this worker serves the request itself. Otherwise it relays it to the member. */
@@ -338,7 +358,10 @@ export class HttpApi {
       throw error;
     }
     const { users } = this.#modules;
-    if (users === undefined) return;
+    if (users === undefined) {
+      exchange.access = this.#anonymous;
+      return exchange.access.recheck();
+    }
     exchange.access = new UserAccess(
       { request, requestId, route },
       { users, audit: this.#audit, rates: this.#rates },

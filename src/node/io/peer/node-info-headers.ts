@@ -1,3 +1,4 @@
+import { parseAuthentication } from "../../../core/releases/authentication.ts";
 import type { NodeInfo } from "../../../core/releases/features.ts";
 import { isRelease } from "../../../core/releases/release.ts";
 
@@ -11,6 +12,7 @@ const IDENTITY = "kv-peer-identity";
 const DIRECTORY = "kv-peer-directory";
 const ACCEPTS_DATA_LOSS = "kv-peer-accepts-data-loss";
 const ZONE = "kv-peer-zone";
+const AUTHENTICATION = "kv-peer-authentication";
 const ROLE = "kv-peer-role";
 const REMEMBERED = "kv-peer-remembered";
 const ESTABLISHED = "kv-peer-established";
@@ -31,6 +33,7 @@ export function nodeInfoHeaders(sent: NodeInfo | undefined): Record<string, stri
     ...(identity !== undefined && { [IDENTITY]: identity }),
     ...(directoryId !== undefined && { [DIRECTORY]: directoryId }),
     ...(sent.acceptsDataLoss === true && { [ACCEPTS_DATA_LOSS]: "true" }),
+    ...(sent.authentication !== undefined && { [AUTHENTICATION]: sent.authentication }),
     ...(zone !== undefined && { [ZONE]: zone }),
     ...(role !== undefined && { [ROLE]: role }),
     ...(remembered !== undefined && { [REMEMBERED]: remembered.join() }),
@@ -51,6 +54,7 @@ export function nodeInfoIn(headers: Headers): NodeInfo | undefined {
     identity: matching(headers[IDENTITY], /^[0-9a-f]{16}$/),
     directoryId: matching(headers[DIRECTORY], /^[0-9a-f]{16}$/),
     ...(headers[ACCEPTS_DATA_LOSS] === "true" && { acceptsDataLoss: true }),
+    authentication: parseAuthentication(headers[AUTHENTICATION]),
     zone: matching(headers[ZONE], /^[a-zA-Z0-9][\w.-]{0,62}$/),
     ...(headers[ROLE] === "coordinator" && { role: "coordinator" }),
     remembered: matching(headers[REMEMBERED], /^[0-9a-f]{16}(,[0-9a-f]{16}){0,63}$/)?.split(","),

@@ -1,5 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { assert } from "../../../core/assert.ts";
+import type { Authentication } from "../../../core/releases/authentication.ts";
 import { addressText, type Address } from "../../../core/address.ts";
 import { isLoopback } from "../../../core/config/parse-config.ts";
 import type { NodeInfo } from "../../../core/releases/features.ts";
@@ -39,6 +40,10 @@ export interface PeerTransportOptions extends Omit<
 
 interface PeerTransportModules extends BaseModules, PeerResolverModules {
   readonly rng: Rng;
+  /** Compares the client authentication of this node with that of the members, which the handshakes report. */
+  readonly gate?:
+    | { readonly own: Authentication; onPeer(peer: NodeId, its: Authentication | undefined): void }
+    | undefined;
   /** Undefined: peers talk without TLS. */
   readonly certificates?: Certificates | undefined;
 }
@@ -74,7 +79,11 @@ export class PeerTransport implements Transport {
       },
     };
     const options = { ...this.#options, identity, run };
+    const { gate } = this.#modules;
     const modules = { ...this.#modules, ...events };
+    const { nodeInfo } = events;
+    if (gate && nodeInfo)
+      modules.nodeInfo = (to) => ({ ...nodeInfo(to), authentication: gate.own });
     const { address } = options;
     const listener =
       address &&
@@ -94,6 +103,7 @@ export class PeerTransport implements Transport {
     const onConnected = (peer: NodeId): void => {
       // The peer's `run` is now known, so the listener closes an inbound connection from another process with its id.
       listener?.closeDuplicateOf(peer);
+      gate?.onPeer(peer, this.nodeInfoOf(peer)?.authentication);
       events.onConnected?.(peer);
     };
     const ownAddress = ownAddressIn(this.#options.peers, id);

@@ -6,6 +6,7 @@ import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import { isFinal } from "../../../core/layout/finalisation.ts";
 import { FEATURES } from "../../../core/releases/features.ts";
 import type { AppliedFiles } from "../files/watched-files.ts";
+import type { AccessGate } from "../http/access/access-gate.ts";
 import { reachableAddress } from "../listen.ts";
 import type { SystemTelemetry } from "../telemetry.ts";
 import { resourcesOfProcess } from "./resources.ts";
@@ -22,6 +23,7 @@ interface WorkersModules {
   /** The entry point of `kv`. */
   readonly mainFile: string;
   readonly appliedFiles: AppliedFiles;
+  readonly gate: Pick<AccessGate, "refusal">;
   readonly secret: ClusterSecret;
   readonly telemetry: SystemTelemetry;
   /** Not called before the pool is started. */
@@ -43,7 +45,7 @@ export function createWorkers(config: Config, modules: WorkersModules): WorkerPo
     {
       appliedFiles,
       telemetry,
-      obstacle: () => obstacleOf(member()),
+      obstacle: () => modules.gate.refusal() ?? obstacleOf(member()),
       release: (id) => member().endWorkerLease(id),
     },
   );

@@ -69,3 +69,16 @@ test("kv status reports a node whose users file differs", () => {
   expect(problem?.what).toBe("the nodes have different users: 0a1b on n1, n3; ffff on n2");
   expect(problem?.advice).toContain("Copy the --users file to every node");
 });
+
+test("kv status names coordinator-only nodes that are not among the endpoints", () => {
+  const status = statusOf("n1", { access: WITH_AUTH });
+  const reports = [{ endpoint: "http://n1", state: "ready", status, reason: null }] as const;
+  const { problems } = assessHealth(reports, [
+    statusOf("c1", { access: { ...NO_AUTH, refusal: "why" } }),
+    statusOf("c2", { access: NO_AUTH }),
+  ]);
+  expect(problems.map(({ what }) => what)).toEqual([
+    "c1 refuses all clients: why",
+    "c2 does not authenticate users and allows every operation, unlike n1",
+  ]);
+});

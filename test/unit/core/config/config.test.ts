@@ -61,6 +61,8 @@ const SAMPLES: Partial<Record<OptionName, Sample>> = {
   users: { good: "/etc/quorate/users.json", bad: "" },
   mirrorTokens: { good: "/etc/quorate/mirror-tokens.json", bad: "" },
   mirrorCa: { good: "/etc/west-ca.crt", bad: "" },
+  mirrorClientCa: { good: "/etc/west-ca.crt", bad: "" },
+  allowAnonymous: { good: "true", bad: "yes" },
   mirrorProxy: { good: "env", bad: "on" },
   console: { good: "off", bad: "false" },
   corsOrigins: { good: "https://app.example.com", bad: "app" },
@@ -154,7 +156,7 @@ describe("option sources", () => {
     const secret: OptionValues = needsSecret ? { secretFile: "f" } : {};
     // A coordinator-only node has no data directory and is not in the peer list.
     const required = name === "role" ? { peers: PEERS } : REQUIRED;
-    const base = { ...required, ...secret, ...(name.startsWith("tls") && TLS) };
+    const base = { ...required, ...secret, ...(/^tls|ClientCa$/.test(name) && TLS) };
     for (const origin of byPrecedence) {
       const others = origin === "file" ? {} : { file: base };
       const own = origin === "file" ? { ...base, [name]: good } : { [name]: good };

@@ -16,6 +16,7 @@ import { certificateNameOf } from "../../certificates.ts";
 import { firstContent, WatchedFiles, type WatchedFilesModules } from "../../files/watched-files.ts";
 import { RELAYED_CLIENTS } from "../request/relayed-client.ts";
 import type { RequestHead } from "../request/request-head.ts";
+import { hasProxyHeader } from "./origin-guard.ts";
 
 interface KnownUsersModules extends WatchedFilesModules {
   readonly secret: ClusterSecret;
@@ -94,6 +95,10 @@ export class KnownUsers {
   userOf({ headers, socket }: RequestHead): User {
     const { authorization } = headers;
     if (authorization !== undefined) return this.#ofToken(authorization);
+    if (hasProxyHeader(headers)) {
+      // The connection's certificate is the proxy's, and says nothing about its client.
+      throw new KvError("unauthenticated", "no token was sent, which a proxied request needs");
+    }
     // If a worker process has relayed the request, the socket is the worker's, and it has passed on the name.
     const name = RELAYED_CLIENTS.get(socket)?.certificateName ?? this.#nameOf(socket);
     const user = this.#byName.get(name);

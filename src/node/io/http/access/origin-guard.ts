@@ -5,13 +5,18 @@ import { hostNameOf, isPublicName, relationOf } from "../../../../core/access/or
 import type { Cors } from "./cors.ts";
 import type { RequestHead } from "../request/request-head.ts";
 
-/** Headers that proxies add, including the supplied nginx.conf and haproxy.cfg. */
-const BY_PROXIES = ["forwarded", "kv-request-id", "via", "x-forwarded-for", "x-real-ip"];
+/**
+ * The supplied nginx.conf and haproxy.cfg set this to the scheme of their client's request, followed by its `Connection`
+ * header. A page that sets it itself gains nothing.
+ */
+const PROXY_HEADER = "quorate-proxy";
+/** Headers that only proxies add. */
+const BY_PROXIES = [PROXY_HEADER, "forwarded", "via", "x-forwarded-for", "x-real-ip"];
 
 interface OriginGuardModules {
   readonly cors: Cors;
-  /** The node accepts plain HTTP without authentication, so anyone who can reach it has full access. */
-  readonly isUnprotected: boolean;
+  readonly hasUsers: boolean;
+  readonly acceptsPlaintext: boolean;
   /** Whether the host is in a member's peer address. */
   readonly isMember: (host: string) => boolean;
 }
@@ -34,12 +39,13 @@ export class OriginGuard {
     const { method, headers } = request;
     const { origin, "sec-fetch-site": site } = headers;
     if (origin === undefined && site === undefined && !looksLikeBrowser(headers)) return;
-    const { cors, isUnprotected } = this.#modules;
+    const { acceptsPlaintext, cors, hasUsers } = this.#modules;
     if (cors.isListedOrigin(request)) return;
     const isProxied = cameThroughProxy(request);
     // A browser sends a cross-origin POST without a preflight. PUT and DELETE need one, which a proxy may have allowed.
     if (method === "POST" || (isWrite(method) && !isProxied)) checkOrigin(request);
-    if (isUnprotected && !isProxied) this.#checkDnsRebinding(request);
+    const isExposed = isProxied ? isKeepAliveAtPlainProxy(headers) : acceptsPlaintext;
+    if (isExposed && !hasUsers) this.#checkDnsRebinding(request);
   }
 
   /**
@@ -56,7 +62,7 @@ export class OriginGuard {
     if (this.#publicNames.has(name) || this.#modules.isMember(name)) return;
     throw new KvError(
       "forbidden",
-      `a browser used the unknown host name '${name}', which could be DNS rebinding: add it to --public-names, or require authentication with --users`,
+      `a browser used the unknown host name '${name}', which could be DNS rebinding: add it to the nodes' --public-names, or require authentication with --users`,
     );
   }
 }
@@ -94,7 +100,17 @@ function cameThroughProxy(request: RequestHead): boolean {
 
 /** Any client can fake these signs. */
 export function looksProxied({ headers, httpVersion }: RequestHead): boolean {
-  return httpVersion === "1.0" || BY_PROXIES.some((name) => headers[name] !== undefined);
+  return httpVersion === "1.0" || headers["kv-request-id"] !== undefined || hasProxyHeader(headers);
+}
+
+/** Unlike `looksProxied`, this is false for a direct client that sends its own request id. */
+export function hasProxyHeader(headers: IncomingHttpHeaders): boolean {
+  return BY_PROXIES.some((name) => headers[name] !== undefined);
+}
+
+/** The request reached a supplied proxy as a browser's would under DNS rebinding. */
+function isKeepAliveAtPlainProxy(headers: IncomingHttpHeaders): boolean {
+  return /^http .*keep-alive/i.test(String(headers[PROXY_HEADER]));
 }
 
 /**
@@ -102,7 +118,10 @@ export function looksProxied({ headers, httpVersion }: RequestHead): boolean {
  * required, because some other clients send one of them.
  */
 function looksLikeBrowser(headers: IncomingHttpHeaders): boolean {
-  return headers["accept-language"] !== undefined && isKeepAlive(headers);
+  return (
+    headers["accept-language"] !== undefined &&
+    (isKeepAlive(headers) || isKeepAliveAtPlainProxy(headers))
+  );
 }
 
 function isKeepAlive({ connection }: IncomingHttpHeaders): boolean {

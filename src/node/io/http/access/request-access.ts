@@ -24,11 +24,11 @@ export interface RequestAccess {
   recheck(permission?: Permission): void;
   /** Counts operations against the user's rate limit. @throws KvError `rate-limited` */
   charge(operations: number, allowance?: Allowance): void;
-  /** Counts the work of a request that has run, which delays the user's next requests. */
+  /** Counts the work of a listing that has run, which delays the user's next listings. */
   surcharge(operations: number): void;
 }
 
-/** For a node without users, and for the routes that need none. */
+/** For the routes that need no user. */
 export const OPEN_ACCESS: RequestAccess = {
   user: ANYBODY,
   authorize: () => {},
@@ -36,6 +36,15 @@ export const OPEN_ACCESS: RequestAccess = {
   charge: () => {},
   surcharge: () => {},
 };
+
+/** For a node without users, which may have to refuse everyone at any time. */
+export function anonymousAccess(refusal: () => KvError | undefined): RequestAccess {
+  const recheck = (): void => {
+    const error = refusal();
+    if (error !== undefined) throw error;
+  };
+  return { ...OPEN_ACCESS, recheck };
+}
 
 interface UserAccessModules {
   readonly users: Pick<KnownUsers, "isCurrent" | "userOf">;

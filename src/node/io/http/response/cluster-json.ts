@@ -48,7 +48,7 @@ export function clusterJson(view: NodeView): ClusterJson {
     role: view.role,
     version: view.version,
     state: view.state,
-    access: { clients: view.access.clients, users: view.access.users ?? null },
+    access: { ...view.access, users: view.access.users ?? null },
     epoch: layout.epoch.number,
     epochHash: epochHashText(layout.epoch),
     documentVersion: version,

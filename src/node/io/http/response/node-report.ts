@@ -19,6 +19,8 @@ const OUT_OF_SERVICE: ReadonlyMap<NodeView["state"], string> = new Map([
  * node. Cluster-wide problems, such as too few replicas or full disks, must not take every node out of service.
  */
 export function notReadyReason(view: NodeView): KvError | undefined {
+  const refusal = accessRefusal(view);
+  if (refusal !== undefined) return refusal;
   const why = OUT_OF_SERVICE.get(view.state);
   if (why !== undefined) {
     // A wrong secret or peer list keeps a node in `starting` for ever, and only this detail names the cause.
@@ -30,6 +32,12 @@ export function notReadyReason(view: NodeView): KvError | undefined {
   if (view.clockProblem !== undefined) return new KvError("clock-unsafe", view.clockProblem);
   if (view.cutOff !== undefined) return new KvError("cut-off", view.cutOff);
   return undefined;
+}
+
+/** See `AccessGate`. It is not a 401, so that clients and proxies try another node. */
+export function accessRefusal({ access: { refusal } }: NodeView): KvError | undefined {
+  if (refusal === undefined) return undefined;
+  return new KvError("starting-or-draining", refusal, { reason: "unprotected" });
 }
 
 /** One node of `GET /v1/nodes`. */

@@ -88,7 +88,7 @@ function preamble(since: string | undefined, firstPage: ChangesResult | undefine
 }
 
 function isTransient(error: unknown): boolean {
-  return error instanceof KvError && error.retry === "after";
+  return error instanceof KvError && error.retry === "after" && error.data.reason !== "unprotected";
 }
 
 /** @throws KvError a failure that lasts longer than {@link RETRY_MS_MAX}; `forbidden`, `unauthenticated` */

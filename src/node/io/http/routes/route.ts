@@ -30,6 +30,8 @@ export interface Route {
    * it uses more cores (`--workers`). They relay requests for all other routes to the member's main process.
    */
   readonly isForWorkers?: true;
+  /** Also accepts a client certificate from `--mirror-client-ca`. */
+  readonly isForMirrors?: true;
   /** Whether this node has the route. Undefined: every node has it. */
   readonly isEnabled?: (modules: RouteModules) => boolean;
 }

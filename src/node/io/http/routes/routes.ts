@@ -54,7 +54,12 @@ export const ROUTES: readonly Route[] = [
   { path: "/v1/buckets", methods: READ, handle: handleBuckets },
   { path: "/v1/members/{id}", methods: ["PUT", "DELETE"], handle: handleMember },
   { path: "/v1/members", methods: READ, handle: handleMembers },
-  { path: "/v1/mirrors/{bucket}/replication", methods: ["GET", "POST"], handle: handleReplication },
+  {
+    path: "/v1/mirrors/{bucket}/replication",
+    methods: ["GET", "POST"],
+    handle: handleReplication,
+    isForMirrors: true,
+  },
   { path: "/v1/mirrors/{bucket}/differences", methods: ["GET"], handle: showDifferences },
   { path: "/v1/mirrors/{bucket}", methods: [...READ, "POST", "DELETE"], handle: handleMirror },
   { path: "/v1/mirrors", methods: [...READ, "POST"], handle: handleMirrors },
