@@ -132,8 +132,6 @@ export async function startNode(
   const { certificates, mirrorLink, telemetry, traffic, users } = resources;
   // Becomes `RunningNode.stopped`.
   const ended = deferred();
-  // The storage may fail while the node opens, before anything awaits this.
-  ended.promise.catch(() => {});
   // Adjusts the CPU priority of LevelDB's compaction thread.
   const priority = await CompactionPriority.open(systemClock, telemetry);
   const open = isCoordinator ? openCoordinator : openMember;
@@ -146,15 +144,9 @@ export async function startNode(
   telemetry.onScrape(() => showState(node, telemetry));
   if (storage !== undefined) telemetry.onScrape(() => showLevelStats(storage.stats(), telemetry));
   let draining = false;
-  // `mark` is a fingerprint of the users file, by which operators find a node whose file is outdated.
-  const access = (): AccessView => ({
-    clients: config.tlsClients,
-    users: users?.mark,
-    refusal: gate.refusal(),
-  });
   const credentials = watchCredentials(config, { ...resources, clock: systemClock });
   const view = liveView(config, {
-    access,
+    access: () => accessOf(config, resources),
     credentials: credentials.status,
     failingWorkers: () => workers?.failing ?? 0,
     isDamaged: () => storage?.isDamaged === true,
@@ -217,6 +209,10 @@ function stopForStorage(
     .finally(() => fail(directoryError(config, error)));
 }
 
+function accessOf({ tlsClients }: Config, { gate, users }: ProcessResources): AccessView {
+  return { clients: tlsClients, users: users?.mark, refusal: gate?.refusal() };
+}
+
 function asMember(node: ServedNode | undefined): Node {
   assert(node instanceof Node, "only an open member runs workers");
   return node;
@@ -233,11 +229,11 @@ export async function runWorker(terminated: AbortSignal): Promise<void> {
   const { config: memberConfig, id, processes, relay } = channel.start;
   const config = { ...memberConfig, id, ownMember: memberConfig.id, processes };
   const resources = { ...(await openResources(memberConfig, channel)), dev: NO_DEV };
-  const { appliedFiles, diagnostics, telemetry, users } = resources;
+  const { appliedFiles, diagnostics, telemetry } = resources;
   const { node } = await openCoordinator(config, resources);
   let draining = false;
   const view = liveView(config, {
-    access: () => ({ clients: config.tlsClients, users: users?.mark }),
+    access: () => accessOf(config, resources),
     isDamaged: () => false,
     isDraining: () => draining,
     node,
@@ -559,5 +555,7 @@ function deferred(): Deferred {
     resolve = onResolve;
     reject = onReject;
   });
+  // The storage may fail while the node opens, before anything awaits this.
+  promise.catch(() => {});
   return { promise, resolve, reject };
 }

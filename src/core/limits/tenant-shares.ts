@@ -22,6 +22,10 @@ export class TenantShares {
     return this.#held.size;
   }
 
+  entries(): readonly (readonly [Tenant, number])[] {
+    return [...this.#held];
+  }
+
   heldBy(tenant: Tenant): number {
     return this.#held.get(tenant) ?? 0;
   }

@@ -5,6 +5,7 @@ import { collectDefaultMetrics, Counter, Gauge, Registry } from "prom-client";
 import { METRICS, type MetricName } from "../../ports/metrics.ts";
 import { UNLOGGED, type Metrics, type Telemetry } from "../../ports/telemetry.ts";
 import { PlainHistogram } from "./plain-histogram.ts";
+import { processMetrics, type ProcessMetrics, type ProcessUsage } from "./process-metrics.ts";
 import { RequestCounts } from "./traffic/request-counts.ts";
 
 // The production implementation of the telemetry port: JSON log lines through pino, and Prometheus metrics through
@@ -14,7 +15,7 @@ import { RequestCounts } from "./traffic/request-counts.ts";
 // A family is one metric, a series is one combination of its label values, and an instrument is the object through
 // which the code updates one series.
 
-export interface SystemTelemetry extends Telemetry {
+export interface SystemTelemetry extends Telemetry, ProcessMetrics {
   /** The requests since the node started, summed from the request metrics for the traffic log and `kv top`. */
   readonly requests: Pick<RequestCounts, "ofReplica" | "total">;
   /** Calls `updateGauges` before every scrape, for gauges that are too costly to keep up to date all the time. */
@@ -26,13 +27,10 @@ export interface SystemTelemetry extends Telemetry {
    */
   beforeScrape(collect: () => Promise<void>): void;
   scrape(): Promise<Scrape>;
-  /** The CPU time and memory of this process and its workers. */
-  usage(): ProcessUsage;
   /** The current values of all metrics, which a worker reports to its member. */
   totals(): { readonly series: readonly SeriesValues[]; readonly usage: ProcessUsage };
-  /** Adds the change in one of a worker's series since its last report. `addUsage` does so for its CPU and memory. */
+  /** Adds the change in one of a worker's series since its last report. */
   addSeries(increase: SeriesValues): void;
-  addUsage(increase: ProcessUsage): void;
   /** Writes a worker's log line to this process's log. */
   writeLine(line: string): void;
 }
@@ -43,10 +41,6 @@ export interface SeriesValues {
   /** One value, or the counts of a histogram followed by its sum. */
   readonly values: readonly number[];
 }
-
-export type ProcessUsage = Readonly<
-  Record<"userMicros" | "systemMicros" | "residentBytes", number>
->;
 
 /** What every instrument has, so that the series of several processes can be summed. */
 interface Summable {
@@ -111,7 +105,7 @@ export function systemTelemetry(opts: {
   metrics.buildInfo.with(opts.base["version"] ?? "unknown", process.version).set(1);
   const gaugeUpdaters: (() => void)[] = [];
   const collectors: (() => Promise<void>)[] = [];
-  const { addUsage, usage } = sumOfProcesses(registry);
+  const { addPauses, addUsage, usage } = processMetrics(registry);
   const families: Families = metrics;
   let inFlight: Promise<Scrape> | undefined;
   const render = async (): Promise<Scrape> => {
@@ -131,6 +125,7 @@ export function systemTelemetry(opts: {
       return { series: seriesOf(families), usage: usage() };
     },
     addSeries: ({ name, labels, values }) => families[name].with(...labels).merge(values),
+    addPauses,
     addUsage,
     writeLine: (line) => destination.write(line),
     replaceSeries: (name, series) => void replaced.set(name, series),
@@ -150,41 +145,6 @@ function seriesOf(families: Families): readonly SeriesValues[] {
       values: instrument.values(),
     })),
   );
-}
-
-/** Makes the standard metrics of CPU time and resident memory include the workers. */
-function sumOfProcesses(registry: Registry): Pick<SystemTelemetry, "addUsage" | "usage"> {
-  const workers = { userMicros: 0, systemMicros: 0, residentBytes: 0 };
-  const usage = (): ProcessUsage => {
-    const { user, system } = process.cpuUsage();
-    return {
-      userMicros: user + workers.userMicros,
-      systemMicros: system + workers.systemMicros,
-      residentBytes: process.memoryUsage.rss() + workers.residentBytes,
-    };
-  };
-  const addSeconds = (name: string, micros: number): void => {
-    const counter = registry.getSingleMetric(`process_cpu_${name}_total`);
-    if (counter instanceof Counter) counter.inc(Math.max(0, micros) / 1e6);
-  };
-  // prom-client sets this gauge anew at each scrape, so the workers' memory is added by wrapping its `collect`.
-  const resident = registry.getSingleMetric("process_resident_memory_bytes");
-  if (resident instanceof Gauge && "collect" in resident && resident.collect instanceof Function) {
-    const { collect: collectOwn } = resident;
-    resident.collect = (): void => {
-      collectOwn.call(resident);
-      resident.inc(workers.residentBytes);
-    };
-  }
-  const addUsage = ({ userMicros, systemMicros, residentBytes }: ProcessUsage): void => {
-    workers.userMicros += userMicros;
-    workers.systemMicros += systemMicros;
-    workers.residentBytes += residentBytes;
-    addSeconds("user_seconds", userMicros);
-    addSeconds("system_seconds", systemMicros);
-    addSeconds("seconds", userMicros + systemMicros);
-  };
-  return { addUsage, usage };
 }
 
 /**

@@ -2,6 +2,7 @@ import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import type { Profiler } from "node:inspector";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { Agent, Client, setGlobalDispatcher } from "undici";
@@ -108,6 +109,25 @@ describe("two members, of which n1 has two workers", () => {
     const client = open();
     while (isMeasuring) await send(client, "GET /v1/kv/default/k1");
     expect(JSON.parse((await activity).text).hotKeys).toMatchObject([{ key: "k1" }]);
+  });
+
+  test("the metrics show a worker's stall", async () => {
+    const [pid = 0] = pids;
+    process.kill(pid, "SIGSTOP");
+    await expect
+      .poll(() => sumOf("nodejs_eventloop_lag_max_seconds"), { timeout: 8_000 })
+      .toBeGreaterThan(1)
+      .finally(() => process.kill(pid, "SIGCONT"));
+  });
+
+  test("profiles cover all three processes", async () => {
+    const profileOf = async (kind: string): Promise<string> =>
+      (await send(open(), `GET /v1/debug/${kind}-profile?seconds=1`)).text;
+    const { nodes, samples, timeDeltas } = JSON.parse(await profileOf("cpu")) as Profiler.Profile;
+    expect(nodes.filter(({ callFrame }) => callFrame.functionName === "(idle)")).toHaveLength(3);
+    expect(new Set([...nodes.map(({ id }) => id), ...(samples ?? [])]).size).toBe(nodes.length);
+    expect(timeDeltas?.length).toBe(samples?.length);
+    expect((await profileOf("heap")).match(/"\(root\)"/g)).toHaveLength(3);
   });
 
   test("a killed worker is replaced, takes over connections, and delays no new bucket", async () => {

@@ -32,7 +32,7 @@ export function addDebugProfile(group: KvCommand, shell: Shell): void {
     .command("profile")
     .summary("record a CPU or heap profile of one node")
     .description(
-      "Profiles the node in -e (not its workers) while it keeps serving, saves a file that Chrome DevTools opens, " +
+      "Profiles the node in -e while it keeps serving, saves a file that Chrome DevTools opens, " +
         "and prints the top functions. cpu shows where the main thread spends its time. heap shows which functions " +
         "allocated memory during the recording that is still in use at its end. A node records one profile at a time. " +
         "This command is unrelated to `kv profile`, which saves connection settings.",

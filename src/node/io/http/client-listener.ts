@@ -1,4 +1,6 @@
 import { createServer, type Server, type Socket } from "node:net";
+import type { ProfileKind } from "../../../ports/debug.ts";
+import type { ClientBytes } from "./request/client-bytes.ts";
 import type { HotKeyCounts } from "../debug/hot-keys.ts";
 import type { RelayAddress } from "./relay.ts";
 import type { SharedArrival } from "./request/send-times.ts";
@@ -14,16 +16,15 @@ export interface Workers {
   readonly isAvailable: boolean;
   /** The client connections that the workers have. */
   readonly connections: number;
-  /** @param owner `onChange` is called when the result of `clientBytesLeft` may have changed */
-  start(owner: { readonly relay: RelayAddress; readonly onChange: () => void }): void;
+  start(owner: { readonly relay: RelayAddress; readonly clientBytes: ClientBytes }): void;
   /** @returns false if no worker is available */
   handOver(socket: Socket, arrival: SharedArrival): boolean;
-  /** The member's share of the byte budget: the total, minus the shares of the ready workers. */
-  clientBytesLeft(total: number): number;
   /** Brings the member's metrics up to date with the workers'. */
   collectMetrics(): Promise<void>;
   /** Starts to count requests per key. @returns a function that ends the count, and gives each worker's result */
   measureHotKeys(): () => Promise<readonly HotKeyCounts[]>;
+  /** Starts a profile. @returns a function that ends it, and gives each worker's result */
+  profile(kind: ProfileKind): () => Promise<readonly object[]>;
   /** A fault for tests. */
   killOne(): void;
   /** Resolves when all workers have drained and exited. */

@@ -108,7 +108,7 @@ export class HttpApi {
   #connectionsToShed = 0;
   /** Undefined without TLS. */
   readonly #handshakes: Handshakes | undefined;
-  readonly #clientBytes: ClientBytes;
+  readonly clientBytes: ClientBytes;
   readonly #audit: AuditLog;
   readonly #rates: UserRates;
   readonly #anonymous: RequestAccess;
@@ -134,7 +134,7 @@ export class HttpApi {
       dates: new HttpDates(() => modules.clock.wallMs()),
       requestTimeoutMaxMs,
     };
-    this.#clientBytes = new ClientBytes(options, modules);
+    this.clientBytes = new ClientBytes(options, modules);
     this.#audit = new AuditLog(modules.telemetry.log);
     this.#rates = new UserRates(modules.telemetry);
     this.#anonymous = anonymousAccess(() => accessRefusal(modules.view));
@@ -187,7 +187,7 @@ export class HttpApi {
       // Closing a relayed request's connection also closes the client's, which is wanted only in a drain.
       nodeClosesConnection:
         relayed === undefined ? this.#decideToCloseConnection : this.#isNodeDraining,
-      clientBytes: this.#clientBytes,
+      clientBytes: this.clientBytes,
       sendTimes: this.#sendTimes,
       corsHeaders: this.#cors.headersFor(request),
     });
@@ -484,7 +484,7 @@ export class HttpApi {
     socket.once("close", () => {
       this.#connections.delete(socket);
       this.#workerConnections.delete(socket);
-      this.#clientBytes.connectionClosed(socket);
+      this.clientBytes.connectionClosed(socket);
       this.#updateConnectionsMetric();
     });
     // The worker has already checked the certificate of a client whose requests it relays.
@@ -545,10 +545,7 @@ export class HttpApi {
       this.#serve(request, response);
     });
     this.#relayServer = server;
-    // Each worker that is ready takes a share of the byte budget, and the member keeps the rest.
-    const onChange = (): void =>
-      this.#clientBytes.resize(workers.clientBytesLeft(this.#options.clientBytesMax));
-    workers.start({ relay: address, onChange });
+    workers.start({ relay: address, clientBytes: this.clientBytes });
   }
 
   /** Serves a connection that the member has accepted. */

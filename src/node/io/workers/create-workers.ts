@@ -1,5 +1,5 @@
 import { NO_SECRET, type Config } from "../../../core/config/config.ts";
-import { autoWorkers } from "../../../core/config/workers.ts";
+import { autoWorkers, type Resources } from "../../../core/config/workers.ts";
 import type { ClusterSecret } from "../../../core/access/cluster-secret.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
@@ -38,13 +38,19 @@ interface WorkersModules {
  */
 export function createWorkers(config: Config, modules: WorkersModules): WorkerPool | undefined {
   const { appliedFiles, mainFile, member, secret, telemetry } = modules;
-  const count = config.workers === "auto" ? autoCount(config, telemetry) : config.workers;
+  const resources = resourcesOfProcess();
+  const count =
+    config.workers === "auto" ? autoCount(config, resources, telemetry) : config.workers;
   if (count === 0) return undefined;
   const pool = new WorkerPool(
     { count, mainFile, config: workerConfig(config, count, secret) },
     {
       appliedFiles,
       telemetry,
+      fitting: () =>
+        config.workers === "auto"
+          ? autoWorkers(resources, { ...config, peers: member().clusterConfig.layout.members })
+          : count,
       obstacle: () => modules.gate.refusal() ?? obstacleOf(member()),
       release: (id) => member().endWorkerLease(id),
     },
@@ -53,8 +59,7 @@ export function createWorkers(config: Config, modules: WorkersModules): WorkerPo
   return pool;
 }
 
-function autoCount(config: Config, { log }: SystemTelemetry): number {
-  const resources = resourcesOfProcess();
+function autoCount(config: Config, resources: Resources, { log }: SystemTelemetry): number {
   // Without a CA, a worker could not connect to its member.
   const canConnect = config.tlsCert === undefined || config.tlsCa !== undefined;
   const workers = canConnect ? autoWorkers(resources, config) : 0;
@@ -71,17 +76,8 @@ function obstacleOf({ clusterConfig, memberStatus }: Member): string | undefined
   return `the cluster is new, or its upgrade to ${since} is not finalised`;
 }
 
-/**
- * The options of each of `count` workers. The node's limits are divided, so that all of its processes together stay
- * within them. With 3 workers:
- *
- * - Each worker gets a sixth of `clientBytesMax`. The member keeps half, because it alone serves rate-limited users,
- *   change feeds and waiting reads.
- * - Each process gets a quarter of `operationsMax`. Here the member does not keep half, because a worker's share must
- *   fit whole batches.
- */
+/** The options of each of `count` workers. Every process gets an equal share of `operationsMax`. */
 function workerConfig(config: Config, count: number, { accepted }: ClusterSecret): Config {
-  const shareOf = (total: number): number => Math.max(1, Math.floor(total / count));
   // A worker reaches its member at the address on which that listens. With TLS it must use the member's address in
   // `peers` instead, because the certificate names only that one.
   const localAddress =
@@ -93,7 +89,6 @@ function workerConfig(config: Config, count: number, { accepted }: ClusterSecret
     peers: config.peers.map((peer) =>
       peer.id === config.id ? { ...peer, address: localAddress ?? peer.address } : peer,
     ),
-    clientBytesMax: shareOf(config.clientBytesMax / 2),
     operationsMax: Math.max(1, Math.floor(config.operationsMax / (count + 1))),
     // The member has already given the clients notice when it tells a worker to stop.
     drainNoticeMs: 0,

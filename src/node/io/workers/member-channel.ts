@@ -4,10 +4,19 @@ import process from "node:process";
 import { KvError } from "../../../core/errors.ts";
 import { VERSION } from "../../../core/releases/build.ts";
 import type { HotKeyCounts, HotKeys, SegmentsOf } from "../debug/hot-keys.ts";
+import { Profiler } from "../debug/profiler.ts";
+import { watchPauses, type Pauses } from "../process-metrics.ts";
 import type { AppliedFiles } from "../files/watched-files.ts";
 import type { HttpApi } from "../http/http-api.ts";
 import type { SystemTelemetry } from "../telemetry.ts";
-import type { FromWorker, ToWorker, WorkerResponse, WorkerStart } from "./messages.ts";
+import {
+  decodeMessage,
+  encodeMessage,
+  type FromWorker,
+  type ToWorker,
+  type WorkerResponse,
+  type WorkerStart,
+} from "./messages.ts";
 
 /** Log lines beyond this are dropped while the member reads none. */
 const UNSENT_LINES_MAX = 10_000;
@@ -34,6 +43,8 @@ export class MemberChannel {
   /** Messages that arrived before `serve`, including `start`. */
   readonly #early: ToWorker[];
   #unsentLines = 0;
+  #takePauses: (() => Pauses) | undefined;
+  #endProfile: (() => void) | undefined;
 
   private constructor(start: WorkerStart, early: ToWorker[]) {
     this.start = start;
@@ -50,8 +61,12 @@ export class MemberChannel {
     process.once("disconnect", () => process.kill(process.pid, "SIGKILL"));
     // The worker takes a while to start, and a message that arrives without a listener could be lost.
     const early: ToWorker[] = [];
-    process.on("message", (message: ToWorker) => early.push(message));
-    const [start] = (await once(process, "message")) as [WorkerStart];
+    process.on("message", (text: unknown) => {
+      // A member of 0.8.0 sends objects. It must get the error below if its files were replaced.
+      early.push((typeof text === "string" ? decodeMessage(text) : text) as ToWorker);
+    });
+    await once(process, "message");
+    const start = early[0] as WorkerStart;
     if (start.version === VERSION) return new MemberChannel(start, early);
     const detail = `the node runs ${start.version}, but ${VERSION} is installed: restart it to get its workers back`;
     throw new KvError("option-invalid", detail);
@@ -72,12 +87,16 @@ export class MemberChannel {
   /** Resolves once the message is sent or has failed. */
   send(message: FromWorker): Promise<void> {
     return new Promise((resolve) => {
-      process.send?.(message, undefined, undefined, () => resolve());
+      process.send?.(encodeMessage(message), undefined, undefined, () => resolve());
     });
   }
 
   /** Responds to the member's requests. Resolves when it requests the stop. */
   serve(parts: WorkerParts): Promise<void> {
+    parts.api.clientBytes.share(
+      (held) => void this.send({ kind: "held", held }),
+      this.start.processes - 1,
+    );
     return new Promise((resolve) => {
       const onMessage = (message: ToWorker, socket?: unknown): void => {
         // `open` has already handled it.
@@ -86,7 +105,11 @@ export class MemberChannel {
         const response = this.#respond(message, socket, parts);
         void this.send({ kind: "response", call: message.call, ...response });
       };
-      process.removeAllListeners("message").on("message", onMessage);
+      process
+        .removeAllListeners("message")
+        .on("message", (text: string, socket: unknown) =>
+          onMessage(decodeMessage(text) as ToWorker, socket),
+        );
       for (const message of this.#early.splice(0)) onMessage(message);
     });
   }
@@ -95,7 +118,22 @@ export class MemberChannel {
     const { api, appliedFiles, hotKeys, segmentsOf, telemetry } = parts;
     switch (message.kind) {
       case "totals":
-        return { totals: telemetry.totals() };
+        this.#takePauses ??= watchPauses();
+        return { totals: telemetry.totals(), pauses: this.#takePauses() };
+      case "held":
+        api.clientBytes.setHeldElsewhere(message.held);
+        break;
+      case "begin-profile": {
+        const ended = new Promise<void>((resolve) => (this.#endProfile = resolve));
+        void new Profiler()
+          .record(message.profileKind, () => ended)
+          .catch(() => undefined)
+          .then((profile) => this.send({ kind: "profile", profile }));
+        break;
+      }
+      case "end-profile":
+        this.#endProfile?.();
+        break;
       case "connection": {
         const onClosed = (): void => void this.send({ kind: "connection-closed" });
         // If no socket came with the message, the member has counted the connection anyway, and must uncount it.

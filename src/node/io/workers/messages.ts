@@ -1,9 +1,13 @@
+import { deserialize, serialize } from "node:v8";
+import type { ProfileKind } from "../../../ports/debug.ts";
+import type { HeldBytes } from "../http/request/client-bytes.ts";
+import type { Pauses, ProcessUsage } from "../process-metrics.ts";
 import type { Config } from "../../../core/config/config.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { HotKeyCounts } from "../debug/hot-keys.ts";
 import type { RelayAddress } from "../http/relay.ts";
 import type { SharedArrival } from "../http/request/send-times.ts";
-import type { ProcessUsage, SeriesValues } from "../telemetry.ts";
+import type { SeriesValues } from "../telemetry.ts";
 
 // The IPC messages between a member and its workers, the child processes that serve its client connections
 // (`--workers`). Both run the same build, so the messages need no compatibility between releases.
@@ -32,6 +36,11 @@ export type WorkerRequest =
   /** A new version of one of `WorkerStart.files`. */
   | { readonly kind: "file"; readonly what: string; readonly content: unknown }
   | { readonly kind: "totals" }
+  /** What the node's other processes hold of the byte budget. */
+  | { readonly kind: "held"; readonly held: HeldBytes }
+  | { readonly kind: "begin-profile"; readonly profileKind: ProfileKind }
+  /** The result follows the response, in a message of its own. */
+  | { readonly kind: "end-profile" }
   | { readonly kind: "begin-hot-keys" | "end-hot-keys"; readonly measurement: number }
   | { readonly kind: "announce-stop" | "stop" };
 
@@ -41,12 +50,28 @@ export type ToWorker = WorkerStart | (WorkerRequest & { readonly call: number })
 export interface WorkerResponse {
   /** Since the worker started. */
   readonly totals?: { readonly series: readonly SeriesValues[]; readonly usage: ProcessUsage };
+  /** Since the previous response that had them. */
+  readonly pauses?: Pauses;
   readonly hotKeys?: HotKeyCounts;
 }
 
 export type FromWorker =
   /** `terminated`: it has received SIGTERM, and keeps serving until the member sends `stop`. */
   | { readonly kind: "ready" | "connection-closed" | "terminated" }
+  | { readonly kind: "held"; readonly held: HeldBytes }
+  | { readonly kind: "profile"; readonly profile: object | undefined }
   | { readonly kind: "log"; readonly line: string }
   /** `call` is that of the request. Before it exits, a worker sends its final totals without one. */
   | ({ readonly kind: "response"; readonly call?: number } & WorkerResponse);
+
+/**
+ * Messages travel as strings on a JSON channel. Before Node.js 20.19 and 22.14, a channel with `serialization:
+ * "advanced"` hangs for good when a read ends within a length field (nodejs/node#55834).
+ */
+export function encodeMessage(message: FromWorker | ToWorker): string {
+  return serialize(message).toString("base64");
+}
+
+export function decodeMessage(text: string): unknown {
+  return deserialize(Buffer.from(text, "base64"));
+}

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { availableParallelism, totalmem } from "node:os";
+import { availableParallelism, cpus, totalmem } from "node:os";
 import { dirname, join } from "node:path";
 import type { Resources } from "../../../core/config/workers.ts";
 
@@ -12,7 +12,10 @@ const CGROUPS = "/sys/fs/cgroup";
  * @param read returns the text of a file, or "" if there is none
  */
 export function resourcesOfProcess(
-  machine: Resources = { cores: availableParallelism(), memoryBytes: totalmem() },
+  machine: Resources = {
+    cores: Math.max(cpus().length, availableParallelism()),
+    memoryBytes: totalmem(),
+  },
   read: (file: string) => string = textOf,
 ): Resources {
   const membership = read("/proc/self/cgroup");
@@ -31,9 +34,21 @@ export function resourcesOfProcess(
   // A missing file, "max" and -1 all mean that there is no limit.
   const least = (limits: readonly number[]): number => Math.min(...limits.filter((one) => one > 0));
   return {
-    cores: least([machine.cores, ...cores]),
+    cores: least([machine.cores, allowedCores(read("/proc/self/status")), ...cores]),
     memoryBytes: least([machine.memoryBytes, ...bytes]),
   };
+}
+
+/**
+ * The size of the CPU affinity; 0 if it is unknown. `availableParallelism()` is no substitute: in Node.js 22.12 it takes
+ * a container's CPU request for a limit (libuv/libuv#4740).
+ */
+function allowedCores(status: string): number {
+  const ranges = /^Cpus_allowed_list:\s*(\S+)/m.exec(status)?.[1]?.split(",") ?? [];
+  return ranges.reduce((sum, range) => {
+    const [first = 0, last = first] = range.split("-").map(Number);
+    return sum + last - first + 1;
+  }, 0);
 }
 
 /**

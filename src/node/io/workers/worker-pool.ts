@@ -4,6 +4,8 @@ import type { Config } from "../../../core/config/config.ts";
 import { workerId } from "../../../core/config/workers.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import { VERSION } from "../../../core/releases/build.ts";
+import type { ProfileKind } from "../../../ports/debug.ts";
+import type { HeldBytes } from "../http/request/client-bytes.ts";
 import type { HotKeyCounts } from "../debug/hot-keys.ts";
 import type { AppliedFiles } from "../files/watched-files.ts";
 import type { Workers } from "../http/client-listener.ts";
@@ -39,6 +41,8 @@ interface WorkerPoolModules {
   /** The contents of the watched files that the member uses. Workers get them from it, and every later change. */
   readonly appliedFiles: AppliedFiles;
   readonly telemetry: SystemTelemetry;
+  /** How many workers may run now. Each new member needs memory in every process. */
+  readonly fitting: () => number;
   /** Why no worker may run now, such as an upgrade that is not finalised; undefined if they may. */
   readonly obstacle: () => string | undefined;
   /**
@@ -80,9 +84,10 @@ export class WorkerPool implements Workers {
    * The member's HTTP API; undefined before `start`.
    *
    * - `relay`: the address to which workers send the requests that they do not serve.
-   * - `onChange`: recomputes the member's share of the byte budget. Call it when the ready workers may have changed.
+   * - `clientBytes`: the byte budget, which all processes share.
    */
   #httpApi: Parameters<Workers["start"]>[0] | undefined;
+  #heldByMember: HeldBytes = [];
   #timer: NodeJS.Timeout | undefined;
   /** The result of `modules.obstacle` at the last tick. */
   #obstacle: string | undefined;
@@ -100,6 +105,10 @@ export class WorkerPool implements Workers {
 
   start(owner: Parameters<Workers["start"]>[0]): void {
     this.#httpApi = owner;
+    owner.clientBytes.share((held) => {
+      this.#heldByMember = held;
+      this.#shareHeld();
+    });
     // Creates the series, so that the first failure shows as an increase.
     this.#modules.telemetry.metrics.workerFailures.with().add(0);
     this.#modules.appliedFiles.watch((what, content) => {
@@ -149,9 +158,14 @@ export class WorkerPool implements Workers {
     return this.#options.count + 1;
   }
 
-  /** The member's share of the byte budget for client requests: the total, minus the shares of the ready workers. */
-  clientBytesLeft(total: number): number {
-    return Math.max(1, total - this.#ready.length * this.#options.config.clientBytesMax);
+  /** Tells each process what the others hold of the byte budget. A worker that is late gets it with a later tick. */
+  #shareHeld(): void {
+    const running = this.#running;
+    this.#httpApi?.clientBytes.setHeldElsewhere(running.flatMap(({ held }) => held));
+    for (const worker of this.#available) {
+      const others = running.flatMap((other) => (other === worker ? [] : other.held));
+      void worker.request({ kind: "held", held: [...this.#heldByMember, ...others] });
+    }
   }
 
   /**
@@ -178,6 +192,9 @@ export class WorkerPool implements Workers {
   /** The responses are not used here: `WorkerProcess` adds them to the member's metrics, and resets `silentTicks`. */
   async collectMetrics(): Promise<void> {
     this.#modules.telemetry.metrics.workers.with().set(this.#ready.length);
+    // A worker cannot report a stall that still lasts, or for which it is killed.
+    for (const { lateMs } of this.#ready)
+      this.#modules.telemetry.addPauses({ stallMs: lateMs, collections: [] });
     const responsive = this.#running.filter(({ isResponsive }) => isResponsive);
     await Promise.all(responsive.map((worker) => worker.request({ kind: "totals" })));
   }
@@ -192,6 +209,15 @@ export class WorkerPool implements Workers {
       const ends = workers.map((worker) => worker.request({ kind: "end-hot-keys", measurement }));
       return (await Promise.all(ends)).flatMap(({ hotKeys }) => hotKeys ?? []);
     };
+  }
+
+  profile(profileKind: ProfileKind): () => Promise<readonly object[]> {
+    const workers = this.#ready;
+    for (const worker of workers) void worker.request({ kind: "begin-profile", profileKind });
+    return async () =>
+      (await Promise.all(workers.map((worker) => worker.endProfile()))).filter(
+        (one) => one !== undefined,
+      );
   }
 
   /** Injects a fault, for tests. */
@@ -241,7 +267,7 @@ export class WorkerPool implements Workers {
     void this.collectMetrics();
     this.#checkObstacle();
     this.#fillEmptySlots();
-    this.#httpApi?.onChange();
+    this.#shareHeld();
   }
 
   #killSilentWorkers(): void {
@@ -268,10 +294,21 @@ export class WorkerPool implements Workers {
     this.#obstacle = obstacle;
   }
 
+  /** Also stops the workers that no longer fit. */
   #fillEmptySlots(): void {
     const relay = this.#httpApi?.relay;
     if (relay === undefined || this.#isStopping || this.#obstacle !== undefined) return;
-    for (const slot of this.#slots) {
+    const fitting = this.#modules.fitting();
+    for (const slot of this.#slots.slice(fitting)) {
+      slot.failures = 0;
+      if (slot.worker?.isReady !== true) continue;
+      this.#modules.telemetry.log.info(
+        { workers: fitting },
+        "a worker stops to leave memory for more members",
+      );
+      this.#stopWorkers([slot.worker]);
+    }
+    for (const slot of this.#slots.slice(0, fitting)) {
       if (slot.worker === undefined && slot.startsAt <= performance.now()) this.#spawn(slot, relay);
     }
   }
@@ -289,6 +326,7 @@ export class WorkerPool implements Workers {
       const worker = new WorkerProcess(mainFile, start, {
         telemetry,
         onReady: () => this.#onReady(worker),
+        onHeld: () => this.#shareHeld(),
       });
       slot.worker = worker;
       void worker.ended.then(onEnded);
@@ -304,7 +342,7 @@ export class WorkerPool implements Workers {
     const ranMs = performance.now() - startedAt;
     slot.worker = undefined;
     if (!isFailure || ranMs >= CRASH_LOOP.runMsMax) slot.failures = 0;
-    this.#httpApi?.onChange();
+    this.#shareHeld();
     // `drain` releases the leases of the workers that it stops.
     if (this.#isStopping) return;
     // Release only after the exit: a worker that merely hangs could resume, and coordinate under its lease.
@@ -321,7 +359,7 @@ export class WorkerPool implements Workers {
   /** Clients keep their connections for long, so a new worker would stay idle unless the others give some up. */
   #onReady({ id, pid }: WorkerProcess): void {
     this.#modules.telemetry.log.info({ worker: id, pid }, "a worker is ready");
-    this.#httpApi?.onChange();
+    this.#shareHeld();
     const ready = this.#ready;
     const share = Math.ceil(this.connections / ready.length);
     for (const worker of ready) {

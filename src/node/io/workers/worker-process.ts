@@ -4,11 +4,22 @@ import process from "node:process";
 import type { NodeId } from "../../../core/ids.ts";
 import { METRICS, type MetricName } from "../../../ports/metrics.ts";
 import type { SharedArrival } from "../http/request/send-times.ts";
-import type { ProcessUsage, SeriesValues, SystemTelemetry } from "../telemetry.ts";
-import type { FromWorker, WorkerRequest, WorkerResponse, WorkerStart } from "./messages.ts";
+import type { HeldBytes } from "../http/request/client-bytes.ts";
+import { addedUsage, NO_USAGE, type ProcessUsage } from "../process-metrics.ts";
+import type { SeriesValues, SystemTelemetry } from "../telemetry.ts";
+import {
+  decodeMessage,
+  encodeMessage,
+  type FromWorker,
+  type WorkerRequest,
+  type WorkerResponse,
+  type WorkerStart,
+} from "./messages.ts";
 
 /** A worker that takes longer to respond gets no new connections, and `request` stops waiting for it. */
 const RESPONSE_MS_MAX = 250;
+/** A profile leaves out a worker that takes longer to deliver its part. */
+const PROFILE_MS_MAX = 5_000;
 /** The gauges to which a worker's values are added. All others describe the member's own state. */
 const SUMMED_GAUGES: ReadonlySet<MetricName> = new Set([
   "clientConnections",
@@ -22,6 +33,7 @@ const MEMBER_COUNTERS: ReadonlySet<MetricName> = new Set(["peerConnections", "su
 interface WorkerProcessModules {
   readonly telemetry: SystemTelemetry;
   readonly onReady: () => void;
+  readonly onHeld: () => void;
 }
 
 interface Call {
@@ -45,6 +57,9 @@ export class WorkerProcess {
   connections = 0;
   /** `WorkerPool`'s ticks, one a second, since its last response. The pool detects a hung worker by them. */
   silentTicks = 0;
+  /** What it holds of the byte budget. */
+  held: HeldBytes = [];
+  #onProfile: ((profile?: object) => void) | undefined;
   readonly #child: ChildProcess;
   readonly #modules: WorkerProcessModules;
   /** The requests that await a response, by call number, the oldest first. */
@@ -52,7 +67,7 @@ export class WorkerProcess {
   #callCount = 0;
   /** What has been added to the member's metrics so far. */
   readonly #series = new Map<string, SeriesValues>();
-  #usage: ProcessUsage = { userMicros: 0, systemMicros: 0, residentBytes: 0 };
+  #usage: ProcessUsage = NO_USAGE;
 
   /** @param mainFile the entry point of `kv` */
   constructor(mainFile: string, start: WorkerStart, modules: WorkerProcessModules) {
@@ -62,7 +77,6 @@ export class WorkerProcess {
     const flags = process.execArgv.filter((flag) => !flag.startsWith("--inspect"));
     this.#child = spawn(process.execPath, [...flags, mainFile, "serve", "--as-worker"], {
       stdio: ["ignore", "ignore", "inherit", "ipc"],
-      serialization: "advanced",
     });
     this.ended = new Promise<string>((resolve) => {
       this.#child.on("error", (error) => {
@@ -72,8 +86,8 @@ export class WorkerProcess {
         resolve(signal === null ? `exited with code ${code}` : `was terminated by ${signal}`),
       );
     }).finally(() => this.#onEnded());
-    this.#child.on("message", (message) => this.#onMessage(message as FromWorker));
-    if (this.#child.connected) this.#child.send(start, () => {});
+    this.#child.on("message", (text: string) => this.#onMessage(decodeMessage(text) as FromWorker));
+    if (this.#child.connected) this.#child.send(encodeMessage(start), () => {});
   }
 
   get pid(): number | undefined {
@@ -85,8 +99,21 @@ export class WorkerProcess {
   }
 
   get isResponsive(): boolean {
+    return this.lateMs < RESPONSE_MS_MAX;
+  }
+
+  /** For how long its oldest open request has waited. */
+  get lateMs(): number {
     const [oldest] = this.#calls.values();
-    return oldest === undefined || performance.now() - oldest.sentAt < RESPONSE_MS_MAX;
+    return oldest === undefined ? 0 : performance.now() - oldest.sentAt;
+  }
+
+  endProfile(): Promise<object | undefined> {
+    void this.request({ kind: "end-profile" });
+    return new Promise((resolve) => {
+      this.#onProfile = resolve;
+      setTimeout(() => resolve(undefined), this.#child.connected ? PROFILE_MS_MAX : 0).unref();
+    });
   }
 
   /** Passes on a connection from which nothing has been read. `arrival` tells the worker when it arrived. */
@@ -124,7 +151,7 @@ export class WorkerProcess {
       });
       // `keepOpen` leaves closing the socket to `handOver`. The callback ignores errors: a send fails only if the
       // process is ending, which resolves the call.
-      this.#child.send({ ...request, call }, socket, { keepOpen: true }, () => {});
+      this.#child.send(encodeMessage({ ...request, call }), socket, { keepOpen: true }, () => {});
     });
   }
 
@@ -140,11 +167,17 @@ export class WorkerProcess {
       case "terminated":
         this.hasReceivedSigterm = true;
         return;
+      case "held":
+        this.held = message.held;
+        return this.#modules.onHeld();
+      case "profile":
+        return this.#onProfile?.(message.profile);
       case "log":
         return this.#modules.telemetry.writeLine(message.line);
       case "response":
         this.silentTicks = 0;
         if (message.totals !== undefined) this.#addTotals(message.totals);
+        if (message.pauses !== undefined) this.#modules.telemetry.addPauses(message.pauses);
         // The final totals, which a worker sends before it exits, respond to no call.
         if (message.call !== undefined) this.#resolveUpTo(message.call, message);
     }
@@ -178,11 +211,7 @@ export class WorkerProcess {
       this.#series.set(id, { ...one, values: now });
       telemetry.addSeries({ ...one, values: now.map((value, at) => value - (before?.[at] ?? 0)) });
     }
-    telemetry.addUsage({
-      userMicros: usage.userMicros - this.#usage.userMicros,
-      systemMicros: usage.systemMicros - this.#usage.systemMicros,
-      residentBytes: usage.residentBytes - this.#usage.residentBytes,
-    });
+    telemetry.addUsage(addedUsage(usage, this.#usage, -1));
     this.#usage = usage;
   }
 
@@ -194,7 +223,11 @@ export class WorkerProcess {
     const series = [...this.#series.values()].filter(isGauge);
     this.#addTotals({
       series: series.map((gauge) => ({ ...gauge, values: [0] })),
-      usage: { ...this.#usage, residentBytes: 0 },
+      usage: {
+        ...NO_USAGE,
+        userMicros: this.#usage.userMicros,
+        systemMicros: this.#usage.systemMicros,
+      },
     });
   }
 }

@@ -54,6 +54,11 @@ test("a relayed request counts as received when the worker read it", () => {
 test.for([
   ["no cgroups", {}, { cores: 8, memoryBytes: 16 * GiB }],
   [
+    "a CPU affinity",
+    { "/proc/self/status": "Cpus_allowed:\t4f\nCpus_allowed_list:\t0-3,6\n" },
+    { cores: 5, memoryBytes: 16 * GiB },
+  ],
+  [
     "cgroup v2, limited in an ancestor",
     {
       "/proc/self/cgroup": "0::/a/b\n",

@@ -19,6 +19,12 @@ const RESERVATIONS_SHARE = 1 / 8;
 /** A body that takes longer to arrive releases its reservation, so that a slow client cannot block others. */
 const ARRIVAL_MS_MAX = 1_000;
 
+/** The processes of a node can together exceed the budget by what they take in this time. */
+const REPORT_MS = 20;
+
+/** Bytes by user. A user may appear several times. */
+export type HeldBytes = readonly (readonly [Tenant, number])[];
+
 export interface LargeBody {
   readonly bytes: number;
   /** The client's timeout. */
@@ -36,11 +42,16 @@ export interface LargeBody {
  *   wait for it, so that a burst of uploads is slowed down instead of rejected.
  */
 export class ClientBytes {
-  #heldBytesMax: number;
+  readonly #heldBytesMax: number;
   readonly #timeoutMsMax: number;
   readonly #reservations: ByteBudget;
   readonly #telemetry: Telemetry;
   readonly #held = new TenantShares();
+  /** With workers, `#held` is the sum of these two. */
+  readonly #heldHere = new TenantShares();
+  #heldElsewhere: HeldBytes = [];
+  #report: ((held: HeldBytes) => void) | undefined;
+  #reportTimer: NodeJS.Timeout | undefined;
   /** Unsent response bytes per connection and user. A proxy sends the requests of many users on one connection. */
   readonly #responses = new Map<Duplex, Map<Tenant, number>>();
 
@@ -57,9 +68,30 @@ export class ClientBytes {
     this.#telemetry = telemetry;
   }
 
-  resize(bytesMax: number): void {
-    this.#heldBytesMax = bytesMax;
-    this.#reservations.resize(bytesMax * RESERVATIONS_SHARE);
+  /**
+   * Makes this one budget with those of the node's other processes. Fixed shares would reject an uneven load that fits.
+   * @param readers how many processes divide the reservations
+   */
+  share(report: (held: HeldBytes) => void, readers = 1): void {
+    this.#report = report;
+    this.#reservations.resize((this.#heldBytesMax * RESERVATIONS_SHARE) / readers);
+  }
+
+  setHeldElsewhere(held: HeldBytes): void {
+    for (const [user, bytes] of this.#heldElsewhere) this.#held.add(user, -bytes);
+    for (const [user, bytes] of held) this.#held.add(user, bytes);
+    this.#heldElsewhere = held;
+  }
+
+  #hold(user: Tenant, bytes: number): void {
+    this.#held.add(user, bytes);
+    if (this.#report === undefined || bytes === 0) return;
+    this.#heldHere.add(user, bytes);
+    if (this.#reportTimer !== undefined) return;
+    this.#reportTimer = setTimeout(() => {
+      this.#reportTimer = undefined;
+      this.#report?.(this.#heldHere.entries());
+    }, REPORT_MS);
   }
 
   /**
@@ -139,15 +171,15 @@ export class ClientBytes {
   }
 
   holdBody(bytes: number, user: Tenant): void {
-    this.#held.add(user, bytes);
+    this.#hold(user, bytes);
   }
 
   releaseBody(bytes: number, user: Tenant): void {
-    this.#held.add(user, -bytes);
+    this.#hold(user, -bytes);
   }
 
   holdResponse(connection: Duplex, bytes: number, user: Tenant): void {
-    this.#held.add(user, bytes);
+    this.#hold(user, bytes);
     const unsent = this.#responses.get(connection) ?? new Map<Tenant, number>();
     this.#responses.set(connection, unsent.set(user, (unsent.get(user) ?? 0) + bytes));
   }
@@ -156,7 +188,7 @@ export class ClientBytes {
     const unsent = this.#responses.get(connection);
     // `connectionClosed` has released these bytes already.
     if (unsent === undefined) return;
-    this.#held.add(user, -bytes);
+    this.#hold(user, -bytes);
     unsent.set(user, (unsent.get(user) ?? 0) - bytes);
   }
 
@@ -165,7 +197,7 @@ export class ClientBytes {
    * queued.
    */
   connectionClosed(connection: Duplex): void {
-    for (const [user, bytes] of this.#responses.get(connection) ?? []) this.#held.add(user, -bytes);
+    for (const [user, bytes] of this.#responses.get(connection) ?? []) this.#hold(user, -bytes);
     this.#responses.delete(connection);
   }
 }

@@ -10,6 +10,7 @@ import {
 } from "../../../../ports/debug.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import { MEASUREMENTS_MAX, sumOfCounts, type KeyCount } from "../../debug/hot-keys.ts";
+import { mergeProfiles } from "../../debug/merge-profiles.ts";
 import { BOUNDS_MS, difference } from "../../traffic/request-counts.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
@@ -28,17 +29,20 @@ const POLL_MS = 100;
 export function profileHandler(
   kind: ProfileKind,
 ): (exchange: Exchange, modules: RouteModules) => Promise<void> {
-  return async (exchange, { diagnostics, telemetry, view }) => {
+  return async (exchange, { diagnostics, telemetry, view, workers }) => {
     const seconds = requestedSeconds(exchange) ?? PROFILE_SECONDS;
-    const profile = await diagnostics.profiler.record(kind, () => {
+    let ofWorkers: readonly object[] = [];
+    const profile = await diagnostics.profiler.record(kind, async () => {
       // The profiler slows the node, so the log must be able to explain that.
       telemetry.log.info(
         { kind, seconds, user: exchange.access.user.name },
         "a profile was started",
       );
-      return measurementEnd(exchange, seconds, view);
+      const endInWorkers = workers?.profile(kind);
+      await measurementEnd(exchange, seconds, view);
+      ofWorkers = (await endInWorkers?.()) ?? [];
     });
-    respond(exchange, profile);
+    respond(exchange, mergeProfiles(kind, profile, ofWorkers));
   };
 }
 

@@ -3,6 +3,7 @@ import type { Authentication } from "../../../../../src/core/releases/authentica
 import { parseNodeId } from "../../../../../src/core/ids.ts";
 import { AccessGate } from "../../../../../src/node/io/http/access/access-gate.ts";
 import type { MemberView } from "../../../../../src/ports/node-view.ts";
+import type { ChangesResult } from "../../../../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../../../../src/simulation/adapters/recording-telemetry.ts";
 import { temporaryFolder } from "../../../../support/temporary-folder.ts";
 import { fetchFrom, INITIAL_CONFIG, problemOf, startApi } from "../api.ts";
@@ -96,7 +97,7 @@ test.each([
   "attempt %s of a write that arrives before the first handshake does not run",
   async (attempt, outcome) => {
     const access = { clients: "any", users: undefined };
-    const write = vi.fn();
+    const write = vi.fn<() => never>();
     const caughtUp = async (): Promise<void> => void Object.assign(access, { refusal: "closed" });
     const api = await startApi({
       view: { access, state: "starting" },
@@ -116,10 +117,10 @@ test.each([
 test("an open change stream ends without further data when the node closes", async () => {
   const access = { clients: "any", users: undefined };
   let pages = 0;
-  const changes = vi.fn().mockImplementation(async () => {
+  const changes = async (): Promise<ChangesResult> => {
     if (++pages === 2) Object.assign(access, { refusal: "closed" });
     return { changes: [], cursor: `page${pages}`, isCurrent: true };
-  });
+  };
   const api = await startApi({ view: { access }, operations: { changes } });
   const response = await fetchFrom(api, "/v1/changes/default", {
     headers: { accept: "text/event-stream" },

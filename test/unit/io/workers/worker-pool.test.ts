@@ -1,0 +1,61 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import type { Config } from "../../../../src/core/config/config.ts";
+import { AppliedFiles } from "../../../../src/node/io/files/watched-files.ts";
+import { ClientBytes } from "../../../../src/node/io/http/request/client-bytes.ts";
+import { systemTelemetry } from "../../../../src/node/io/telemetry.ts";
+import { WorkerPool } from "../../../../src/node/io/workers/worker-pool.ts";
+import { temporaryFolder } from "../../../support/temporary-folder.ts";
+
+/** Holds 30 bytes, logs what the others hold, and speaks only JSON lines, whose framing every Node.js gets right. */
+const WORKER = `
+const v8 = require("node:v8");
+const send = (message) => require("node:fs").writeSync(3, JSON.stringify(v8.serialize(message).toString("base64")) + "\\n");
+process.on("message", (text) => {
+  const { kind, call, held } = v8.deserialize(Buffer.from(text, "base64"));
+  if (kind === "stop") process.exit(0);
+  if (kind === "held") send({ kind: "log", line: "others hold " + held.map(([, bytes]) => bytes) });
+  send({ kind: "response", call });
+});
+send({ kind: "held", held: [["ada", 30]] });
+send({ kind: "ready" });`;
+const PATIENT = { timeout: 60_000 };
+
+test("all processes share one byte budget, and a worker that no longer fits stops and frees its part", async () => {
+  const mainFile = join(temporaryFolder(), "worker.cjs");
+  writeFileSync(mainFile, WORKER);
+  const lines: string[] = [];
+  const telemetry = systemTelemetry({
+    level: "silent",
+    base: {},
+    destination: { write: (line) => void lines.push(line) },
+  });
+  const clientBytes = new ClientBytes(
+    { clientBytesMax: 100, requestTimeoutMaxMs: 1 },
+    { telemetry },
+  );
+  let fitting = 2;
+  const pool = new WorkerPool(
+    { count: 2, mainFile, config: { id: "n1" } as Config },
+    {
+      appliedFiles: new AppliedFiles(),
+      telemetry,
+      fitting: () => fitting,
+      obstacle: () => undefined,
+      release: async () => {},
+    },
+  );
+  onTestFinished(() => pool.drain());
+  pool.start({ relay: { port: 1, token: "" }, clientBytes });
+  const isFull = (user: string): boolean => clientBytes.refusal("not-applied", user) !== undefined;
+  await expect.poll(() => pool.pids, PATIENT).toHaveLength(2);
+  clientBytes.holdBody(39, "ada");
+  expect(isFull("ada")).toBe(false);
+  clientBytes.holdBody(1, "ada");
+  expect([isFull("ada"), isFull("bob")]).toEqual([true, false]);
+  await expect.poll(() => lines, PATIENT).toContain("others hold 40,30");
+  fitting = 1;
+  await expect.poll(() => isFull("ada"), PATIENT).toBe(false);
+  expect(pool.pids).toHaveLength(1);
+});
