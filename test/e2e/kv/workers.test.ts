@@ -124,7 +124,7 @@ describe("two members, of which n1 has two workers", () => {
     const profileOf = async (kind: string): Promise<string> =>
       (await send(open(), `GET /v1/debug/${kind}-profile?seconds=1`)).text;
     const { nodes, samples, timeDeltas } = JSON.parse(await profileOf("cpu")) as Profiler.Profile;
-    expect(nodes.filter(({ callFrame }) => callFrame.functionName === "(idle)")).toHaveLength(3);
+    expect(nodes.filter(({ callFrame }) => callFrame.functionName === "(program)")).toHaveLength(3);
     expect(new Set([...nodes.map(({ id }) => id), ...(samples ?? [])]).size).toBe(nodes.length);
     expect(timeDeltas?.length).toBe(samples?.length);
     expect((await profileOf("heap")).match(/"\(root\)"/g)).toHaveLength(3);

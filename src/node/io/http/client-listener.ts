@@ -23,8 +23,8 @@ export interface Workers {
   collectMetrics(): Promise<void>;
   /** Starts to count requests per key. @returns a function that ends the count, and gives each worker's result */
   measureHotKeys(): () => Promise<readonly HotKeyCounts[]>;
-  /** Starts a profile. @returns a function that ends it, and gives each worker's result */
-  profile(kind: ProfileKind): () => Promise<readonly object[]>;
+  /** Profiles each worker until `wait` resolves. */
+  profile(kind: ProfileKind, wait: () => Promise<void>): Promise<readonly object[]>;
   /** A fault for tests. */
   killOne(): void;
   /** Resolves when all workers have drained and exited. */

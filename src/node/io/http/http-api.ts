@@ -299,14 +299,13 @@ export class HttpApi {
     // 4. The route parses the rest, runs the operation and responds.
     const isUndecided =
       exchange.access === this.#anonymous && this.#modules.view.state === "starting";
-    if (isUndecided && (route.isForWorkers === true || (method !== "GET" && method !== "HEAD")))
-      return this.#handleOnceStarted(exchange, route);
+    if (isUndecided && mayAwaitConfig(route, method)) return this.#handleOnceStarted(exchange, route);
     return route.handle(exchange, this.#modules);
   }
 
   /**
    * A starting node may yet learn that its cluster requires authentication, and a request that waited inside its route
-   * would then run. Reads of the node's state need not wait, because their access is checked again at the response.
+   * would then run.
    */
   async #handleOnceStarted(exchange: Exchange, route: Route): Promise<void> {
     const timeoutMs =
@@ -631,6 +630,12 @@ function checkCluster({ request }: Exchange, view: NodeView): void {
 /** Health probes, scrapes, the polls of mirrors and the console's files would drown out the API. */
 function isTraced({ path }: Route): boolean {
   return path.startsWith("/v1/") && !path.endsWith("/replication");
+}
+
+/** Reads of the node's state do not count, because their access is checked again at the response. */
+function mayAwaitConfig({ isForWorkers, path }: Route, method: string): boolean {
+  if (method === "GET" || method === "HEAD") return isForWorkers === true;
+  return !/^\/v1\/(compaction|dev|repair|upgrade)\b/.test(path);
 }
 
 function isEnabled(route: Route, modules: RouteModules): boolean {

@@ -126,7 +126,7 @@ export class MemberChannel {
       case "begin-profile": {
         const ended = new Promise<void>((resolve) => (this.#endProfile = resolve));
         void new Profiler()
-          .record(message.profileKind, () => ended)
+          .record(message.profileKind, () => this.send({ kind: "profile" }).then(() => ended))
           .catch(() => undefined)
           .then((profile) => this.send({ kind: "profile", profile }));
         break;

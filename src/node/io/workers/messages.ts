@@ -38,8 +38,8 @@ export type WorkerRequest =
   | { readonly kind: "totals" }
   /** What the node's other processes hold of the byte budget. */
   | { readonly kind: "held"; readonly held: HeldBytes }
+  /** After the response to each of these two, a `profile` message says that it is done. */
   | { readonly kind: "begin-profile"; readonly profileKind: ProfileKind }
-  /** The result follows the response, in a message of its own. */
   | { readonly kind: "end-profile" }
   | { readonly kind: "begin-hot-keys" | "end-hot-keys"; readonly measurement: number }
   | { readonly kind: "announce-stop" | "stop" };
@@ -59,7 +59,7 @@ export type FromWorker =
   /** `terminated`: it has received SIGTERM, and keeps serving until the member sends `stop`. */
   | { readonly kind: "ready" | "connection-closed" | "terminated" }
   | { readonly kind: "held"; readonly held: HeldBytes }
-  | { readonly kind: "profile"; readonly profile: object | undefined }
+  | { readonly kind: "profile"; readonly profile?: object | undefined }
   | { readonly kind: "log"; readonly line: string }
   /** `call` is that of the request. Before it exits, a worker sends its final totals without one. */
   | ({ readonly kind: "response"; readonly call?: number } & WorkerResponse);

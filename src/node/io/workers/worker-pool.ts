@@ -211,13 +211,12 @@ export class WorkerPool implements Workers {
     };
   }
 
-  profile(profileKind: ProfileKind): () => Promise<readonly object[]> {
+  async profile(profileKind: ProfileKind, wait: () => Promise<void>): Promise<readonly object[]> {
     const workers = this.#ready;
-    for (const worker of workers) void worker.request({ kind: "begin-profile", profileKind });
-    return async () =>
-      (await Promise.all(workers.map((worker) => worker.endProfile()))).filter(
-        (one) => one !== undefined,
-      );
+    await Promise.all(workers.map((one) => one.profile({ kind: "begin-profile", profileKind })));
+    await wait();
+    const profiles = await Promise.all(workers.map((one) => one.profile({ kind: "end-profile" })));
+    return profiles.filter((one) => one !== undefined);
   }
 
   /** Injects a fault, for tests. */

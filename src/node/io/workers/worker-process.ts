@@ -108,8 +108,9 @@ export class WorkerProcess {
     return oldest === undefined ? 0 : performance.now() - oldest.sentAt;
   }
 
-  endProfile(): Promise<object | undefined> {
-    void this.request({ kind: "end-profile" });
+  /** Begins or ends a profile. Either can take a busy worker seconds. */
+  profile(request: WorkerRequest): Promise<object | undefined> {
+    void this.request(request);
     return new Promise((resolve) => {
       this.#onProfile = resolve;
       setTimeout(() => resolve(undefined), this.#child.connected ? PROFILE_MS_MAX : 0).unref();

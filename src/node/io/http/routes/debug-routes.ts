@@ -38,9 +38,9 @@ export function profileHandler(
         { kind, seconds, user: exchange.access.user.name },
         "a profile was started",
       );
-      const endInWorkers = workers?.profile(kind);
-      await measurementEnd(exchange, seconds, view);
-      ofWorkers = (await endInWorkers?.()) ?? [];
+      const wait = (): Promise<void> => measurementEnd(exchange, seconds, view);
+      if (workers === undefined) await wait();
+      else ofWorkers = await workers.profile(kind, wait);
     });
     respond(exchange, mergeProfiles(kind, profile, ofWorkers));
   };
