@@ -5,6 +5,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import type { Profiler } from "node:inspector";
 import { connect } from "node:net";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Agent, Client, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { needs } from "../../support/needs.ts";
@@ -112,19 +113,18 @@ describe("two members, of which n1 has two workers", () => {
   });
 
   test("the metrics show a worker's stall", async () => {
-    const [pid = 0] = pids;
-    process.kill(pid, "SIGSTOP");
-    await expect
-      .poll(() => sumOf("nodejs_eventloop_lag_max_seconds"), { timeout: 8_000 })
-      .toBeGreaterThan(1)
-      .finally(() => process.kill(pid, "SIGCONT"));
+    for (const pid of pids) process.kill(pid, "SIGSTOP");
+    await sleep(1_500);
+    for (const pid of pids) process.kill(pid, "SIGCONT");
+    await expect.poll(() => sumOf("nodejs_eventloop_lag_max_seconds")).toBeGreaterThan(1);
   });
 
   test("profiles cover all three processes", async () => {
     const profileOf = async (kind: string): Promise<string> =>
       (await send(open(), `GET /v1/debug/${kind}-profile?seconds=1`)).text;
-    const { nodes, samples, timeDeltas } = JSON.parse(await profileOf("cpu")) as Profiler.Profile;
-    expect(nodes.filter(({ callFrame }) => callFrame.functionName === "(program)")).toHaveLength(3);
+    const cpu = JSON.parse(await profileOf("cpu")) as Profiler.Profile;
+    const { nodes, samples, timeDeltas } = cpu;
+    expect(cpu.endTime - cpu.startTime).toBeGreaterThan(2_900_000);
     expect(new Set([...nodes.map(({ id }) => id), ...(samples ?? [])]).size).toBe(nodes.length);
     expect(timeDeltas?.length).toBe(samples?.length);
     expect((await profileOf("heap")).match(/"\(root\)"/g)).toHaveLength(3);

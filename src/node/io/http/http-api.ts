@@ -299,7 +299,8 @@ export class HttpApi {
     // 4. The route parses the rest, runs the operation and responds.
     const isUndecided =
       exchange.access === this.#anonymous && this.#modules.view.state === "starting";
-    if (isUndecided && mayAwaitConfig(route, method)) return this.#handleOnceStarted(exchange, route);
+    if (isUndecided && mayAwaitConfig(route, request, this.#modules.view))
+      return this.#handleOnceStarted(exchange, route);
     return route.handle(exchange, this.#modules);
   }
 
@@ -633,9 +634,16 @@ function isTraced({ path }: Route): boolean {
 }
 
 /** Reads of the node's state do not count, because their access is checked again at the response. */
-function mayAwaitConfig({ isForWorkers, path }: Route, method: string): boolean {
-  if (method === "GET" || method === "HEAD") return isForWorkers === true;
-  return !/^\/v1\/(compaction|dev|repair|upgrade)\b/.test(path);
+function mayAwaitConfig(
+  { isForWorkers, path }: Route,
+  { method, url = "" }: Exchange["request"],
+  { role }: NodeView,
+): boolean {
+  if (method === "GET" || method === "HEAD")
+    return isForWorkers === true && !/[?&]explain(=true)?(&|$)/.test(url);
+  // A member refuses to finalise at once, unless it is connected to all others.
+  if (path.startsWith("/v1/upgrade/")) return role !== "member";
+  return !/^\/v1\/(compaction|dev|repair)\b/.test(path);
 }
 
 function isEnabled(route: Route, modules: RouteModules): boolean {

@@ -127,7 +127,7 @@ export class MemberChannel {
         const ended = new Promise<void>((resolve) => (this.#endProfile = resolve));
         void new Profiler()
           .record(message.profileKind, () => this.send({ kind: "profile" }).then(() => ended))
-          .catch(() => undefined)
+          .catch((err: unknown) => void telemetry.log.warn({ err }, "a worker's profile failed"))
           .then((profile) => this.send({ kind: "profile", profile }));
         break;
       }

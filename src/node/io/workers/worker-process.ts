@@ -19,7 +19,7 @@ import {
 /** A worker that takes longer to respond gets no new connections, and `request` stops waiting for it. */
 const RESPONSE_MS_MAX = 250;
 /** A profile leaves out a worker that takes longer to deliver its part. */
-const PROFILE_MS_MAX = 5_000;
+const PROFILE_MS_MAX = 10_000;
 /** The gauges to which a worker's values are added. All others describe the member's own state. */
 const SUMMED_GAUGES: ReadonlySet<MetricName> = new Set([
   "clientConnections",
