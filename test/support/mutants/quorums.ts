@@ -22,6 +22,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
   "quorums-switch-at-once": {
     breaks: "a new R and W apply at once, so a lower R misses the writes of the old W",
     seeds: 50,
+    first: 3,
     workload: "quorums",
     checkers: ["regular"],
     file: "src/core/buckets/quorum-transition",
