@@ -264,7 +264,10 @@ export function generateScenario(
     // Terminates because many scenarios qualify.
     for (let draw = 0; ; draw++) {
       const drawn = generateWanted(seed, rng.fork(`draw ${draw}`), { mode: wanted.mode });
-      if (canUnmount(drawn)) return withUnmounts(drawn);
+      // Slow enough for the clients to outlast the fault, and short enough for many such runs.
+      const operations = Math.min(drawn.operations, 40 * drawn.clients, 300);
+      const pace = { operations, thinkMsMax: 400, heartbeatEveryMs: 200, faultEveryMs: 2_000 };
+      if (canUnmount(drawn)) return withUnmounts({ ...drawn, ...pace });
     }
   }
   const scenario = generateWanted(seed, rng, wanted);
@@ -278,10 +281,8 @@ function canUnmount({ faults, upgrade, w, weakShare }: Scenario): boolean {
   return w >= 2 && weakShare === 0 && upgrade === undefined && !hasOtherLoss;
 }
 
-/** Makes the run slow enough for the clients to outlast the fault. */
 function withUnmounts(scenario: Scenario): Scenario {
-  const { faults, thinkMsMax } = scenario;
-  return { ...scenario, faults: [...faults, "unmount"], thinkMsMax: Math.max(100, thinkMsMax) };
+  return { ...scenario, faults: [...scenario.faults, "unmount"] };
 }
 
 function generateWanted(seed: string, rng: SeededRng, wanted: ScenarioConstraints): Scenario {
