@@ -11,6 +11,7 @@ import {
   recordKey,
   type RecordKey,
 } from "../../../../src/core/record-key.ts";
+import { RESTART_MS_MAX } from "../../../../src/node/resync/copier.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import {
   valueOf,
@@ -128,7 +129,7 @@ describe("tombstone GC does not resurrect a deleted key", () => {
       node.disk = disk;
       await cluster.run(node.start());
       // A fixed wait, because the resync of some partitions cannot finish while n4 is down.
-      await cluster.time.advance(30_000);
+      await cluster.time.advance(RESTART_MS_MAX + 30_000);
     }
     await expectDeleted(cluster, key);
   });
