@@ -36,7 +36,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
     run: async () => {
       const stage = await Stage.open({ options: SHORT_REQUESTS });
       const { cluster, a, b, c, key } = stage;
-      await cluster.run(stage.put(b, key, "1", { w: 3 }));
+      // The key is new, so A and C would agree, and the read would need no repair.
       await putWithoutC(stage, "2");
       a.kill();
       a.disk = new MemoryDisk();
