@@ -11,7 +11,6 @@ import {
   recordKey,
   type RecordKey,
 } from "../../../../src/core/record-key.ts";
-import { RESTART_MS_MAX } from "../../../../src/node/resync/copier.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import {
   valueOf,
@@ -128,10 +127,12 @@ describe("tombstone GC does not resurrect a deleted key", () => {
       node.kill();
       node.disk = disk;
       await cluster.run(node.start());
-      // A fixed wait, because the resync of some partitions cannot finish while n4 is down.
-      await cluster.time.advance(RESTART_MS_MAX + 30_000);
+      // A fixed wait, because no resync can finish while n4 is down.
+      await cluster.time.advance(30_000);
     }
-    await expectDeleted(cluster, key);
+    // All three stay on probation, so the old value is neither served nor copied.
+    for (const node of [n1, n2, n3]) await cluster.errorOf(node.get(key, { r: 1 }));
+    expect([n2.record(key), n3.record(key)]).toEqual([undefined, undefined]);
   });
 
   test("when a node restored from a snapshot resyncs from a peer that was itself wiped and resynced", async () => {
