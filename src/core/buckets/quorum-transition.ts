@@ -72,6 +72,14 @@ export function transitionAfterResize(
   return transitionTo(after, { r, w: after.w, storedW: storedW + after.n - before.n }, version);
 }
 
+/**
+ * Before 0.9.0 is final, nothing records that W was raised. So only as much of it is certain as the bucket's reads rely
+ * on already.
+ */
+export function unrecordedQuorums({ n, r, w }: Sizes): Quorums {
+  return { r, w, storedW: Math.min(w, n + 1 - r) };
+}
+
 /** Whether a lower W waits only for the next version of the configuration. */
 export function awaitsLowerW({ w, transition }: Sizes): boolean {
   return transition !== undefined && transition.w > w;

@@ -1,5 +1,10 @@
 import { changedBucket, newBucket, parseProperties } from "../buckets/bucket-properties.ts";
-import { bucketNotFound, DEFAULT_BUCKET, type BucketProperties } from "../buckets/bucket.ts";
+import {
+  bucketNotFound,
+  DEFAULT_BUCKET,
+  majority,
+  type BucketProperties,
+} from "../buckets/bucket.ts";
 import { generationOf } from "../buckets/removals.ts";
 import { fieldsOf } from "../encoding/json-fields.ts";
 import { KvError } from "../errors.ts";
@@ -10,7 +15,7 @@ import { isFinal, notFinal } from "./finalisation.ts";
 import type { Bucket } from "./replica-set.ts";
 import { mirrorOf, type Mirror } from "../mirror/mirror.ts";
 import { copiedProperties, type CopiedProperties } from "../mirror/properties.ts";
-import { quorumsInUse, transitionTo } from "../buckets/quorum-transition.ts";
+import { quorumsInUse, transitionTo, unrecordedQuorums } from "../buckets/quorum-transition.ts";
 import { checkSiblingsReplicas } from "./quorum-resize.ts";
 
 // How the creation, modification and removal of buckets and their mirrors change the cluster configuration. All
@@ -183,9 +188,32 @@ function withTransition(config: ClusterConfig, before: Bucket, after: Bucket): B
   if (after.r === before.r && after.w === before.w) return after;
   const transition = transitionTo(after, quorumsInUse(before), config.version + 1);
   if (isFinal(config, FEATURES["quorum-transitions"].since)) return { ...after, transition };
-  if (transition === undefined || transition.r === after.r) return after;
+  // A majority stays within reach, or a bucket with R=N could not be read while a member is down.
+  const mayHide = config.finalisation !== undefined && 2 * after.r <= after.n;
+  const needed = mayHide ? transitionTo(after, unrecordedQuorums(before), 0) : transition;
+  if (needed === undefined || needed.r === after.r) return after;
   const what = `going from r=${before.r} w=${before.w} to r=${after.r} w=${after.w} could hide acknowledged writes now; it is safe`;
   throw notFinal(what, "quorum-transitions");
+}
+
+/** When an upgrade to 0.9.0 is finalised, begins the repair of each bucket whose W may have been raised unrecorded. */
+export function withUnrecordedTransitions(
+  before: ClusterConfig,
+  after: ClusterConfig,
+): ClusterConfig {
+  const { since } = FEATURES["quorum-transitions"];
+  if (before.finalisation === undefined || isFinal(before, since) || !isFinal(after, since))
+    return after;
+  const buckets = new Map(after.buckets);
+  for (const [name, bucket] of buckets) {
+    // The default quorums are majorities, which overlap by two if N is even.
+    const isDefault = bucket.r === majority(bucket.n) && bucket.w === bucket.r;
+    const transition = isDefault
+      ? undefined
+      : transitionTo(bucket, unrecordedQuorums(bucket), after.version);
+    if (transition !== undefined) buckets.set(name, { ...bucket, transition });
+  }
+  return { ...after, buckets };
 }
 
 /** A late repair counts for no later transition, even of a new bucket of this name, because versions are not reused. */

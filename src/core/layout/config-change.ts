@@ -8,6 +8,7 @@ import {
   parseBucketChange,
   switchedQuorums,
   withoutNames,
+  withUnrecordedTransitions,
   changedMirror,
   type BucketChange,
   type NamesChange,
@@ -126,7 +127,7 @@ function changedByKind(
     case "switch-quorums":
       return switchedQuorums(config, change);
     case "finalise":
-      return finalised(config, change);
+      return withUnrecordedTransitions(config, finalised(config, change));
     case "transfer-limit":
       return withTransferLimit(config, change);
     case "mirror":
@@ -178,6 +179,23 @@ function withTransferLimit(config: ClusterConfig, change: TransferLimitChange): 
     throw notFinal("the transfer limit can be changed without a restart", "transfer-limit");
   }
   return { ...config, version: config.version + 1, transferLimit };
+}
+
+/**
+ * Until 0.9.0 is final, no transition holds a lower W back while nodes still use the lower R.
+ * @returns the change that must then precede this one
+ */
+export function higherRFirst(
+  config: ClusterConfig,
+  change: ConfigChange,
+): ConfigChange | undefined {
+  if (change.kind !== "put" || isFinal(config, FEATURES["quorum-transitions"].since))
+    return undefined;
+  const before = config.buckets.get(change.name);
+  if (before === undefined) return undefined;
+  const { n = before.n, r = before.r, w = before.w } = change.properties;
+  if (n !== before.n || r <= before.r || w >= before.w) return undefined;
+  return { ...change, properties: { ...change.properties, w: before.w } };
 }
 
 /** Changing N requires a rebalance. */

@@ -18,7 +18,7 @@ export function quorumChangeNotes(
     const { partitions } = newest;
     const { blocker, partitionsLeft = partitions } = repairs.find((it) => it.bucket === name) ?? {};
     const progress = `while the writes made with W=${transition.storedW} are repaired: ${partitions - partitionsLeft} of ${partitions} partitions`;
-    const wait = `; waiting because ${blocker}. To cancel, run \`kv bucket set ${name} --r ${transition.r} --w ${transition.storedW}\``;
+    const wait = `; waiting because ${blocker}. To cancel, give the previous R and W to \`kv bucket set ${name}\``;
     notes.set(name, `${head} ${progress}${blocker === undefined ? "" : wait}`);
   }
   return notes;

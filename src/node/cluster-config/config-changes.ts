@@ -3,7 +3,7 @@ import { reasonText, type ReplicaResponse } from "../../core/response.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { changedConfig, type ConfigChange } from "../../core/layout/config-change.ts";
+import { changedConfig, higherRFirst, type ConfigChange } from "../../core/layout/config-change.ts";
 import { clusterConfigText } from "../../core/layout/config-json.ts";
 import { keepsFinalisation } from "../../core/layout/finalisation.ts";
 import { adoptRequest, type ConfigQuery } from "../../core/messages/cluster-config.ts";
@@ -207,6 +207,8 @@ export class ConfigChanges {
   async #applyByMajority(change: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
     const { majority } = this.#modules;
     await this.check?.(change);
+    const first = higherRFirst(this.#modules.configManager.current, change);
+    if (first !== undefined) await majority.change(first, deadline);
     const changed = await majority.change(change, deadline);
     const bucket = change.kind === "put" ? changed.buckets.get(change.name) : undefined;
     if (change.kind !== "put" || bucket === undefined || !awaitsLowerW(bucket)) return changed;

@@ -12,7 +12,7 @@ import {
   firstClusterConfig,
   type ClusterConfig,
 } from "../../../../src/core/layout/cluster-config.ts";
-import { changedConfig } from "../../../../src/core/layout/config-change.ts";
+import { changedConfig, higherRFirst } from "../../../../src/core/layout/config-change.ts";
 import {
   clusterConfigText,
   parseClusterConfig,
@@ -132,6 +132,22 @@ test("before 0.9.0 is final, no transition is stored, and a change that would hi
   expect(bucketOf(set(config, { w: 3 })).transition).toBeUndefined();
   expect(() => set(config, { r: 1, w: 3 })).toThrow("once the upgrade to 0.9.0");
   expect(() => set(config, { n: 5, r: 1 })).toThrow("r can become 2 to 4");
+});
+
+test("a W that was raised before 0.9.0 is final permits a lower R only after a repair", () => {
+  const raised = set(cluster(3, "0.8.0"), { w: 3 });
+  expect(() => set(raised, { r: 1 })).toThrow("once the upgrade to 0.9.0");
+  expect(bucketOf(set(set(raised, { r: 3 }), { r: 2 })).r).toBe(2);
+  const final = changedConfig(raised, { kind: "finalise", release: "0.9.0", identity: "" });
+  const lowered = set(final, { r: 1 });
+  expect(quorumsInUse(bucketOf(lowered))).toMatchObject({ r: 2, w: 3, storedW: 2 });
+  expect(quorumsInUse(bucketOf(repaired(lowered)))).toEqual({ r: 1, w: 3, storedW: 3 });
+});
+
+test("before 0.9.0 is final, a higher R precedes a lower W", () => {
+  const change = { kind: "put", name, properties: { r: 3, w: 1 }, expect: "present" } as const;
+  expect(higherRFirst(cluster(3, "0.8.0"), change)).toMatchObject({ properties: { r: 3, w: 2 } });
+  expect(higherRFirst(cluster(), change)).toBeUndefined();
 });
 
 test("a siblings bucket is neither created with 8 replicas nor raised to them", () => {
