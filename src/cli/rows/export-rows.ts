@@ -1,3 +1,4 @@
+import { isLeftOutOfCopies } from "../../client/prefix/spare-leases.ts";
 import { contentsOf, type ReadResult } from "../../client/responses/reading.ts";
 import { exitCodeOf } from "../exit-code.ts";
 import { ordered } from "./ordered.ts";
@@ -83,7 +84,7 @@ async function prefetch(
     const bucket = buckets.of(own);
     const get = await client.prefetch(key, { bucket, r, timeoutMs });
     const readOf = (reading: ReadResult): Read => {
-      if (reading.kind === "value" && reading.lease === true) return { entry, row: "lease" };
+      if (reading.kind === "value" && isLeftOutOfCopies(reading)) return { entry, row: "lease" };
       const contents = contentsOf(reading).toReversed();
       return { entry, row: contents.length === 0 ? undefined : { bucket, key, contents } };
     };

@@ -1,4 +1,5 @@
 import { isLabelled } from "../../core/version/strong/lease-label.ts";
+import { SHORT_LEASE_MS_MAX } from "../../core/version/strong/lease.ts";
 import { UNLESS_LEASE, type DeleteOptions } from "../calls/call-options.ts";
 import type { Found } from "../responses/reading.ts";
 import { isKvError } from "./scan.ts";
@@ -11,6 +12,19 @@ export function showsLease(
   value: Partial<Pick<Found, "lease" | "contentType" | "expiresAt">>,
 ): boolean {
   return value.lease ?? (value.expiresAt !== undefined && isLabelled(value.contentType));
+}
+
+/**
+ * Whether backups and exports omit the value. They keep a long lease without the label: a program may store data with
+ * `wait` and a long TTL, and losing that is worse than a copy that blocks its key until it expires.
+ */
+export function isLeftOutOfCopies({
+  lease,
+  contentType,
+  expiresAt,
+}: Pick<Found, "lease" | "contentType" | "expiresAt">): boolean {
+  if (lease !== true) return false;
+  return isLabelled(contentType) || Date.parse(expiresAt ?? "") - Date.now() <= SHORT_LEASE_MS_MAX;
 }
 
 export type LeaseGuardOptions = Pick<DeleteOptions, typeof UNLESS_LEASE | "writeId" | "isRetry">;

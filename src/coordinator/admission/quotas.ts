@@ -5,6 +5,7 @@ import { inDoubt } from "../../core/in-doubt.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import { isWritable } from "../../core/mirror/mirror.ts";
 import { FEATURES } from "../../core/releases/features.ts";
+import { SHORT_LEASE_MS_MAX } from "../../core/version/strong/lease.ts";
 import { leaseAllowanceOf, type BucketSize, type QuotaPart } from "../../core/usage/quota.ts";
 import {
   addsNothing,
@@ -341,9 +342,9 @@ export class Quotas {
       case "increment":
         return key.length + COUNTER_BYTES;
       case "touch":
-        // A touch only changes a TTL. With one it renews a lease, and always passes. Removing the TTL turns a
+        // A touch only changes a TTL. With at most 60 s it renews a lease, and always passes. A longer one can turn a
         // lease into an ordinary value, which counts as growth. So it is given one byte, which makes the quota apply.
-        return ttlSeconds === undefined ? 1 : 0;
+        return (ttlSeconds ?? Infinity) * 1_000 <= SHORT_LEASE_MS_MAX ? 0 : 1;
     }
   }
 

@@ -2,9 +2,9 @@ import { KvError } from "../../core/errors.ts";
 import { isConditional, type Condition } from "../../core/version/strong/condition.ts";
 import { isLabelled } from "../../core/version/strong/lease-label.ts";
 import {
-  isLease,
   kindOfLease,
   renewsLease,
+  touchKeepsLease,
   type LeaseKind,
 } from "../../core/version/strong/lease.ts";
 import type { WriteEffects } from "../../core/version/update.ts";
@@ -52,9 +52,10 @@ export function effectivePlan(plan: ForwardPlan, live: Version | undefined): Wri
     throw new KvError("internal", `the proposer cannot run this ${plan.update.kind}`);
   }
   plan.update.kind satisfies "touch";
-  // A touch keeps a lock a lock. Its TTL is its own, never the bucket's default.
-  const kept = live.lease !== undefined && isLease(live) ? "requested" : leaseKind;
-  const leasing = kept === "plain" ? plan.leasing : kept;
+  // A touch's TTL is its own, never the bucket's default.
+  const ordinary = leaseKind === "inferred" ? leaseKind : plan.leasing;
+  const leasing =
+    live.lease !== undefined && touchKeepsLease(live, plan.ttlSeconds) ? "requested" : ordinary;
   return { ...plan, content: live.content, bucketTtlSeconds: undefined, leasing };
 }
 

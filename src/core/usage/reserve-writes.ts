@@ -5,7 +5,7 @@ import { newestListed } from "../version/recent-writes.ts";
 import type { KvRecord } from "../version/record.ts";
 import { isConditional, type Condition } from "../version/strong/condition.ts";
 import { isLabelled } from "../version/strong/lease-label.ts";
-import { isLease, renewsLease } from "../version/strong/lease.ts";
+import { isLease, renewsLease, touchKeepsLease } from "../version/strong/lease.ts";
 import type { Update } from "../version/update.ts";
 import type { Content, Version } from "../version/version.ts";
 
@@ -71,7 +71,7 @@ export function addsNothing(write: RequestedWrite, present: Version | undefined)
 function keepsLease(write: RequestedWrite, version: Version): boolean {
   const { condition, ttlSeconds, update } = write;
   if (update?.kind === "increment") return false;
-  if (update !== undefined) return ttlSeconds !== undefined;
+  if (update !== undefined) return touchKeepsLease(version, ttlSeconds);
   const isRenewal = condition !== undefined && renewsLease(version.lease, ttlSeconds);
   return isRenewal || reserveWriteOf(write) === "lease";
 }

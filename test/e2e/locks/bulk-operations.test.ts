@@ -1,4 +1,4 @@
-// No bulk operation deletes, overwrites or copies a held lock, however it was taken.
+// No bulk operation deletes or overwrites a held lock, however it was taken.
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -36,10 +36,18 @@ async function filled(bucket: string): Promise<string> {
   return bucket;
 }
 
-/** Takes a long lock without the client's label. */
-async function lockJob(bucket: string): Promise<void> {
+const LABEL = "text/plain; lease=600";
+
+/** Takes a long lock, by default without the client's label. */
+async function lockJob(bucket: string, contentType?: string): Promise<void> {
   await client.delete("job", { bucket });
-  await client.put("job", "holder", { bucket, ifAbsent: true, lease: true, ttlSeconds: 600 });
+  await client.put("job", "holder", {
+    bucket,
+    contentType,
+    ifAbsent: true,
+    lease: true,
+    ttlSeconds: 600,
+  });
 }
 
 function valuesOf(bucket: string): Promise<(string | undefined)[]> {
@@ -91,7 +99,7 @@ test("Keyv 5 without key prefixes is told that clear has left its keys", async (
 test("export leaves a lock out, and import refuses to overwrite it", async () => {
   const bucket = await filled("rows");
   const [rows, exported] = [join(directory, "in.jsonl"), join(directory, "out.jsonl")];
-  await lockJob(bucket);
+  await lockJob(bucket, LABEL);
   await writeFile(rows, '{"key":"data","value":"new"}\n{"key":"job","value":"new"}\n');
   expect(await run("import", rows, "-b", bucket)).toMatchObject({
     exitCode: 4,
@@ -113,8 +121,13 @@ test("a restore does not replace a lock, and a backup does not bring one back", 
   await lockJob(bucket);
   expect((await restore(before)).stdout.toString()).toContain("restored 1, kept 1");
   expect(await valuesOf(bucket)).toEqual(["old", "holder"]);
+  await lockJob(bucket, LABEL);
+  await client.put("mail", "data", { bucket, ifAbsent: true, wait: true, ttlSeconds: 86_400 });
   await run("backup", "create", during);
+  await client.delete("mail", { bucket });
   await client.delete("job", { bucket });
   expect((await restore(during)).exitCode).toBe(0);
   expect(await valuesOf(bucket)).toEqual(["old", undefined]);
+  // A long lease without the label may be data.
+  expect((await client.get("mail", { bucket })).text()).toBe("data");
 });

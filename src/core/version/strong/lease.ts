@@ -83,6 +83,12 @@ export function renewsLease(lease: Lease | undefined, ttlSeconds = Infinity): bo
   return ttlMsOf(ttlSeconds) <= Math.max(lease.ms, SHORT_LEASE_MS_MAX);
 }
 
+/** As {@link renewsLease}, for a touch, which keeps the label. */
+export function touchKeepsLease(version: Version, ttlSeconds: number | undefined): boolean {
+  if (ttlSeconds === undefined || !isLease(version)) return false;
+  return isLabelled(version.content?.contentType) || renewsLease(version.lease, ttlSeconds);
+}
+
 /** @param ballot that of the proposal which starts the lease */
 export function leaseOf(
   { timestamp, writeId }: VersionIdentity,

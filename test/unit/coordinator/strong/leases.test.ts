@@ -435,7 +435,8 @@ describe("a lock with a TTL of 150 s", () => {
   test.each([
     { by: "put", ttlSeconds: 150, isLock: true },
     { by: "put", ttlSeconds: 151, isLock: false },
-    { by: "touch", ttlSeconds: 151, isLock: true },
+    { by: "touch", ttlSeconds: 150, isLock: true },
+    { by: "touch", ttlSeconds: 151, isLock: false },
   ])(
     "is a lock after a conditional $by of $ttlSeconds s: $isLock",
     async ({ by, ttlSeconds, isLock }) => {
