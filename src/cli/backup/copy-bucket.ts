@@ -1,7 +1,9 @@
 import { completeReadQuorum } from "../../client/calls/bucket-calls.ts";
+import { keyBytes } from "../../client/calls/target.ts";
+import { isLeftOutOfCopies } from "../../client/prefix/spare-leases.ts";
 import { setImmediate } from "node:timers/promises";
 import type { Bucket, ChangedValue, ChangesPage, KeyValue, KvClient } from "../../client/client.ts";
-import { utf8 } from "../../core/encoding/bytes.ts";
+import { base64url } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
@@ -9,6 +11,8 @@ import type { Content, Row } from "../rows/row.ts";
 import type { BackupWriter } from "./backup-writer.ts";
 import type { BucketCopy } from "./manifest.ts";
 import type { NodeTime } from "./node-time.ts";
+import type { FindDeleted } from "./unidentified-keys.ts";
+import { RowNumbers } from "./row-numbers.ts";
 
 /** How long to try to catch up with a change feed before giving up. */
 const CATCH_UP_MS_MAX = 15 * 60_000;
@@ -18,6 +22,7 @@ export interface CopyModules {
   readonly client: Pick<KvClient, "list" | "changesPage">;
   readonly writer: Pick<BackupWriter, "begin" | "add" | "forget">;
   readonly time: Pick<NodeTime, "before">;
+  readonly findDeleted?: FindDeleted | undefined;
   readonly signal: AbortSignal;
   readonly onRow: () => void;
 }
@@ -110,7 +115,7 @@ export class BucketCopier {
   }
 
   async #list(): Promise<void> {
-    const { client, time, writer } = this.#modules;
+    const { client, findDeleted, time, writer } = this.#modules;
     const bucket = this.#bucket.name;
     await writer.forget(bucket);
     this.#rows = 0;
@@ -123,11 +128,17 @@ export class BucketCopier {
       r: completeReadQuorum(this.#bucket),
       ...this.#limits(),
     } as const;
+    const listed = new RowNumbers();
     for await (const { entries } of readAhead(client.list(options))) {
       for (const entry of entries) {
-        if (entry.kind !== "value" || entry.lease !== true)
+        if (findDeleted !== undefined) listed.set(base64url(keyBytes(entry.key)), 0);
+        if (entry.kind !== "value" || !isLeftOutOfCopies(entry))
           await this.#add(entry.key, contentsOf(entry));
       }
+    }
+    for await (const key of findDeleted?.(this.#bucket, listed) ?? []) {
+      await writer.begin({ bucket, isNews: true });
+      await this.#add(key, [DELETED]);
     }
     this.#isFullCopy = true;
   }
@@ -168,8 +179,7 @@ export class BucketCopier {
   }
 
   async #add(key: string | Uint8Array, contents: Row["contents"]): Promise<void> {
-    const bytes = typeof key === "string" ? utf8(key) : key;
-    await this.#modules.writer.add({ bucket: this.#bucket.name, key: bytes, contents });
+    await this.#modules.writer.add({ bucket: this.#bucket.name, key: keyBytes(key), contents });
     this.#rows += 1;
     this.#modules.onRow();
   }
@@ -198,6 +208,6 @@ function contentsOf(stored: KeyValue | ChangedValue): readonly Content[] {
       return stored.siblings.toReversed();
     case "value":
       // A lock is not backed up, but it may have replaced a value that was.
-      return [stored.lease === true ? DELETED : stored];
+      return [isLeftOutOfCopies(stored) ? DELETED : stored];
   }
 }

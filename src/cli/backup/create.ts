@@ -22,6 +22,7 @@ import {
 } from "./manifest.ts";
 import { mirrorPointOf, UNKNOWN_FROM } from "./mirror-points.ts";
 import type { NodeTime } from "./node-time.ts";
+import type { FindDeleted } from "./unidentified-keys.ts";
 
 export interface CreateModules {
   readonly client: Pick<KvClient, "admin" | "list" | "changesPage">;
@@ -31,6 +32,7 @@ export interface CreateModules {
   readonly mirrors: () => Promise<readonly MirrorStatus[]>;
   /** Set for a consistent backup. */
   readonly consistent?: ConsistentModules | undefined;
+  readonly findDeleted?: FindDeleted | undefined;
   readonly signal: AbortSignal;
   readonly onRow: () => void;
   readonly onNote: (text: string) => Promise<void>;

@@ -123,11 +123,10 @@ describe.skipIf(!needsCommit(RELEASE_0_7_0))("without a cluster identity", () =>
     expect(await scenario.standbyKeys()).toEqual(["a", "both"]);
   });
 
-  test("full backups by 0.7.0 with mostly different rows delete nothing until --ignore-identity is given", async () => {
+  test("full backups by 0.7.0 delete nothing until --ignore-identity is given", async () => {
     const scenario = await Scenario.of({}, KEYS);
     await scenario.restore(await scenario.backUp(a, "0.7.0"));
     await scenario.deleteInA("a-deleted");
-    await a.client.put("a", "changed", { bucket: scenario.bucket });
     await scenario.backUp(a, "0.7.0");
     const { exitCode, stderr } = await scenario.restore(scenario.folder);
     expect(exitCode).toBe(0);

@@ -1,13 +1,12 @@
 import { dirname } from "node:path";
 import { base64url } from "../../../core/encoding/bytes.ts";
 import { CliError } from "../../exit-code.ts";
-import { parseRow } from "../../rows/row.ts";
 import { BackupFile } from "../backup-file.ts";
 import type { Chain } from "../chain.ts";
 import { backupsWithId } from "../folder.ts";
-import { fieldsIn } from "../latest-rows.ts";
 import { isSameCluster } from "../manifest.ts";
 import { RowNumbers } from "../row-numbers.ts";
+import { keysIn } from "../unidentified-keys.ts";
 
 /** How many backups outside the chain are read. A standby is rarely more than a few backups behind. */
 const EARLIER_FILES_MAX = 8;
@@ -28,7 +27,10 @@ export class SourceHistory {
   async keysOf(bucket: string, signal: AbortSignal): Promise<RowNumbers> {
     const keys = new RowNumbers();
     const add = async (file: BackupFile): Promise<void> => {
-      for await (const key of keysIn(file, bucket, signal)) keys.set(key, 0);
+      for await (const key of keysIn(file, bucket)) {
+        signal.throwIfAborted();
+        keys.set(base64url(key), 0);
+      }
     };
     for (const file of this.#chain.files) await add(file);
     for (const path of await this.#earlierFiles()) {
@@ -55,18 +57,5 @@ export class SourceHistory {
       .filter(({ manifest }) => isSameCluster(manifest, last.manifest))
       .slice(-EARLIER_FILES_MAX)
       .map(({ path }) => path);
-  }
-}
-
-/** The keys of all rows, deletes included. */
-async function* keysIn(
-  file: BackupFile,
-  bucket: string,
-  signal: AbortSignal,
-): AsyncGenerator<string> {
-  for (const block of file.manifest.blocks.filter((one) => one.bucket === bucket)) {
-    signal.throwIfAborted();
-    for (const line of await file.rowsOf(block))
-      yield base64url(parseRow(fieldsIn(line, file)).key);
   }
 }

@@ -1,3 +1,4 @@
+import { dirname } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import type { Command } from "commander";
 import type { ClusterStatus, KvClient } from "../../../client/client.ts";
@@ -18,6 +19,7 @@ import { NodeTime } from "../../backup/node-time.ts";
 import { PauseClient } from "../../backup/pause-client.ts";
 import { removeOnExit } from "../../backup/remove-on-exit.ts";
 import { sizeText } from "../../../core/config/byte-size.ts";
+import { deletedKeysFinder } from "../../backup/unidentified-keys.ts";
 import { tokenFloorOf } from "../../backup/token-floor.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { hasCode } from "../../../core/errors.ts";
@@ -32,8 +34,7 @@ import { RETRY_OPTIONS } from "../../rows/row-client.ts";
 import { openSink } from "../../rows/sink.ts";
 import { endpointsOf, type GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
-import { reportOmitted } from "../../backup/partial.ts";
-import { prunePartial, pruneUnfinished } from "../../backup/prune.ts";
+import { prunePartial, pruneUnfinished, reportOmitted } from "../../backup/partial.ts";
 
 /** From this chain length on, kv recommends a full backup. */
 const LONG_CHAIN = 30;
@@ -144,14 +145,20 @@ async function create(
     const mirrors = () => mirrorsOf(client, status, signal);
     const modules = { client, sink, time, tokenFloor, mirrors, signal, onRow, onNote };
     const consistent = flags.consistent === true ? pauseOf(client, signal) : undefined;
-    const made = await createBackup({ ...cluster, earlier }, { ...modules, consistent });
+    const findDeleted =
+      toStdout || cluster.identity === undefined
+        ? undefined
+        : await deletedKeysFinder({ clusterId, folder: dirname(file) }, modules);
+    const made = await createBackup(
+      { ...cluster, earlier },
+      { ...modules, consistent, findDeleted },
+    );
     signal.throwIfAborted();
     const written = isInFolder && made.omitted ? partialPath(file) : file;
     await sink.commit(written);
     progress.close();
     await report(made, { file: written, rowsPerSecond: progress.rowsPerSecond(), output });
-    const seesAll = bucketsShown !== "own";
-    if (isInFolder) await prunePartial(made, { folder: path, seesAll }).catch(warnOfPruning);
+    if (isInFolder) await prunePartial(made, path).catch(warnOfPruning);
     return await reportOmitted({ path: written, manifest: made }, output);
   } catch (error) {
     await sink.discard();

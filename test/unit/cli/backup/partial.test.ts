@@ -5,7 +5,7 @@ import { beforeEach, expect, test } from "vitest";
 import { BackupFile } from "../../../../src/cli/backup/backup-file.ts";
 import { lostClusterBackup, newestAt, newestOf } from "../../../../src/cli/backup/folder.ts";
 import type { Manifest } from "../../../../src/cli/backup/manifest.ts";
-import { prunePartial, pruneUnfinished } from "../../../../src/cli/backup/prune.ts";
+import { prunePartial, pruneUnfinished } from "../../../../src/cli/backup/partial.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
@@ -88,9 +88,16 @@ test("pruning removes only the superseded partial backups of its own cluster", a
   await night(5, NO_CACHE);
   const increment = await night(6, NO_CACHE, { since: base });
   const newest = await night(7, NO_CACHE);
-  await prunePartial(await manifestAt(newest), { folder, seesAll: true });
+  await prunePartial(await manifestAt(newest), folder);
   const kept = [complete, foreign, base, lastWithCache, increment, newest, renamed];
   expect(await readdir(folder)).toEqual(kept.map((path) => basename(path)));
+});
+
+test("pruning keeps the last copy of a bucket that was removed", async () => {
+  const lastWithOrders = await night(1, NO_CACHE);
+  await night(2, [cache]);
+  await prunePartial(await manifestAt(await night(3, [cache])), folder);
+  expect(await readdir(folder)).toContain(basename(lastWithOrders));
 });
 
 test("pruning removes only the old unfinished files of its own cluster", async () => {
