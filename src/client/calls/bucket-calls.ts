@@ -89,11 +89,11 @@ export function putBucketCall(
   };
 }
 
+/** With `sites` it goes to the first: a program that removes the old copy after a migration must not hit the new one. */
 export function removeBucketCall(name: string): ConfigCall<undefined> {
   return {
     method: "DELETE",
     target: bucketTarget(name),
-    bucket: name,
     headers: {},
     body: undefined,
     interpret: (response) => (response.status === 204 ? { value: undefined } : refusalOf(response)),
