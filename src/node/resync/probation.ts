@@ -35,6 +35,7 @@ export class Probation {
   readonly #openedAt: Instant;
   /** The peers that would contradict a predecessor. */
   readonly #witnesses = new Set<NodeId>();
+  readonly #heardAt = new Map<NodeId, Instant>();
   #stage: "waiting" | "announced" | "over" = "waiting";
 
   constructor(self: NodeId, state: ResyncState, modules: ProbationModules) {
@@ -73,6 +74,7 @@ export class Probation {
   }
 
   onHeartbeatRequest({ from, remembered }: Heartbeat): void {
+    this.#heardAt.set(from, this.#modules.clock.now());
     if (!this.isActive) return;
     if (excludesPredecessors(remembered, this.#modules.directory.voter.directory))
       this.#witnesses.add(from);
@@ -104,7 +106,8 @@ export class Probation {
     const { clock, responseOf } = this.#modules;
     const response = responseOf(peer);
     // A peer that stays down must not hold up the partitions that have other sources.
-    if (response === undefined) return clock.now() - this.#openedAt >= RESTART_MS_MAX;
+    if (response === undefined)
+      return clock.now() - (this.#heardAt.get(peer) ?? this.#openedAt) >= RESTART_MS_MAX;
     if (this.#stage === "announced") return this.#witnesses.has(peer);
     // A starting peer withholds its version while it may yet learn that it has lost data.
     return !response.resynchronising && response.configVersion > 0;

@@ -71,6 +71,19 @@ test.for([
   },
 );
 
+test("two disks heal the cluster after a long absence, in which their nodes restarted in turn", async () => {
+  const { cluster, restart, settle, n1, n2 } = await open({ nodes: 5 });
+  const disks = await restart([n1, n2]);
+  for (const node of [n1, n2]) {
+    await cluster.time.advance(5 * 60_000);
+    node.kill();
+    await settle();
+    await restart([node], [node.disk]);
+  }
+  await restart([n1, n2], disks);
+  expect([n1.resync, n2.resync]).toEqual([undefined, undefined]);
+});
+
 test("the last voter of three changes the configuration only after consent", async () => {
   const { cluster, restart, n1, n2, n3 } = await open();
   await restart([n1, n2]);

@@ -11,6 +11,7 @@ import {
   recordKey,
   type RecordKey,
 } from "../../../../src/core/record-key.ts";
+import { RESTART_MS_MAX } from "../../../../src/node/resync/copier.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import {
   valueOf,
@@ -126,13 +127,12 @@ describe("tombstone GC does not resurrect a deleted key", () => {
     ] as const) {
       node.kill();
       node.disk = disk;
-      await cluster.run(node.start());
-      // A fixed wait, because no resync can finish while n4 is down.
-      await cluster.time.advance(30_000);
+      // Without consent, the wiped nodes would stay on probation and copy nothing.
+      await cluster.run(node.start({ acceptDataLoss: disk !== snapshot }));
+      // A fixed wait, because the resync of some partitions cannot finish while n4 is down.
+      await cluster.time.advance(RESTART_MS_MAX + 30_000);
     }
-    // All three stay on probation, so the old value is neither served nor copied.
-    for (const node of [n1, n2, n3]) await cluster.errorOf(node.get(key, { r: 1 }));
-    expect([n2.record(key), n3.record(key)]).toEqual([undefined, undefined]);
+    await expectDeleted(cluster, key);
   });
 
   test("when a node restored from a snapshot resyncs from a peer that was itself wiped and resynced", async () => {
