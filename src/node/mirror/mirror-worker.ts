@@ -259,13 +259,15 @@ export class MirrorWorker {
   }
 
   /** A peer that is down must not fill this disk with the tombstones kept for it. */
-  #mustDetach({ phase, retainedBytesMax }: Mirror, retainedBytes: number): boolean {
+  #mustDetach({ phase, retainedBytesMax, role }: Mirror, retainedBytes: number): boolean {
     const { clusterConfig, isDiskLow } = this.#modules;
     if (phase !== "active") return false;
     // A worker of an earlier release would try to merge the siblings in the reseed that follows (`cannotMerge`).
     const config = clusterConfig();
     const isEnabled = isFinal(config, FEATURES["siblings-detachment"].since);
-    if (!isEnabled && config.buckets.get(this.#bucket)?.mode === "siblings") return false;
+    // Two-way siblings cannot be merged after a detachment, so that is the last resort.
+    const mayDetach = isEnabled && (role !== "two-way" || isDiskLow());
+    if (!mayDetach && config.buckets.get(this.#bucket)?.mode === "siblings") return false;
     const limit = isDiskLow() ? Math.min(retainedBytesMax, LOW_DISK_BYTES_MAX) : retainedBytesMax;
     return retainedBytes > limit;
   }

@@ -21,11 +21,11 @@ const FAST_GC = {
   clockOffsetMaxMs: 500,
 };
 
-function openSites(mode: Mode = "lww"): Promise<TwoSites> {
+function openSites(mode: Mode = "lww", options = {}): Promise<TwoSites> {
   return TwoSites.open({
     nodes: 1,
     bucket: { mode, deletesKeptSeconds: RETENTION_SECONDS },
-    options: FAST_GC,
+    options: { ...FAST_GC, ...options },
   });
 }
 
@@ -213,7 +213,7 @@ test("a mirror catches up after a rebalance has copied records that are newer th
 test.each([false, true])(
   "a siblings mirror (two-way: %s) prunes and collects at both sites only what the peer has",
   async (twoWay) => {
-    const sites = await openSites("siblings");
+    const sites = await openSites("siblings", { diskFreeBytesMin: 1_000_000, diskPollMs: 1_000 });
     const [a, b] = [sites.a.node(1), sites.b.node(1)];
     await writeAt(sites, "a", { k: "1", deleted: "1" });
     await sites.mirror({ twoWay });
@@ -259,6 +259,16 @@ test.each([false, true])(
     sites.network.cut();
     await writeAt(sites, "a", { k: "2", deleted: undefined });
     await passRetention(sites);
+    // A two-way mirror waits until a disk is nearly full.
+    expect(sites.a.node(1).siblings("deleted") !== undefined).toBe(twoWay);
+    if (twoWay) {
+      const { disk } = sites.a.node(1);
+      const { capacityBytes } = disk;
+      disk.capacityBytes -= disk.freeBytes - 900_000;
+      await sites.until("a", ({ state }) => state === "detached");
+      disk.capacityBytes = capacityBytes;
+      await passRetention(sites);
+    }
     expect(sites.a.node(1).siblings("deleted")).toBeUndefined();
 
     sites.network.heal();
