@@ -209,7 +209,10 @@ export class ConfigChanges {
     await this.check?.(change);
     const first = higherRFirst(this.#modules.configManager.current, change);
     if (first !== undefined) await majority.change(first, deadline);
-    const changed = await majority.change(change, deadline);
+    const changed = await majority.change(change, deadline).catch((error: unknown) => {
+      if (first === undefined || !(error instanceof KvError)) throw error;
+      throw new KvError("change-unknown", `R was raised, but W may be unchanged: ${error.message}`);
+    });
     const bucket = change.kind === "put" ? changed.buckets.get(change.name) : undefined;
     if (change.kind !== "put" || bucket === undefined || !awaitsLowerW(bucket)) return changed;
     try {
