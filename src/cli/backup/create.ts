@@ -4,7 +4,7 @@ import type { Bucket, KvClient } from "../../client/client.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { VERSION } from "../../core/releases/build.ts";
-import { CliError, EXIT, isTransient } from "../exit-code.ts";
+import { isTransient } from "../exit-code.ts";
 import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
 import type { Sink } from "../rows/sink.ts";
 import { BackupWriter } from "./backup-writer.ts";
@@ -14,6 +14,7 @@ import { BucketCopier, type Copied } from "./copy-bucket.ts";
 import {
   COMPLETE_FORMAT,
   FORMAT,
+  fullBackupAt,
   type ClusterName,
   type Manifest,
   type MirrorPoint,
@@ -220,16 +221,4 @@ function neededBy(copies: readonly Copy[], earlier: Chain | undefined): readonly
   return files
     .slice(Math.min(...begins))
     .map(({ path, manifest }) => ({ file: basename(path), id: manifest.id }));
-}
-
-/** The index of the last backup that has a full copy of the bucket. */
-export function fullBackupAt(
-  manifests: readonly Pick<Manifest, "buckets">[],
-  bucket: string,
-): number {
-  const at = manifests.findLastIndex(({ buckets }) =>
-    buckets.some(({ properties, isWhole }) => properties.name === bucket && isWhole),
-  );
-  if (at >= 0) return at;
-  throw new CliError(EXIT.checkFailed, `no backup of the chain has all keys of bucket '${bucket}'`);
 }

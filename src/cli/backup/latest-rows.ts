@@ -4,9 +4,8 @@ import type { Entry } from "../rows/reading/entry.ts";
 import type { Fields } from "../rows/row.ts";
 import { Damaged, type BackupFile } from "./backup-file.ts";
 import type { Chain } from "./chain.ts";
-import { fullBackupAt } from "./create.ts";
 import { RowNumbers } from "./row-numbers.ts";
-import type { Block } from "./manifest.ts";
+import { fullBackupAt, type Block } from "./manifest.ts";
 
 /** One block of one backup: the unit of reading and of resuming. */
 interface Part {

@@ -1,3 +1,4 @@
+import { CliError, EXIT } from "../exit-code.ts";
 import type { Bucket } from "../../client/client.ts";
 import { directoriesOfCursor, identityOfCursor } from "../../core/changes/change-cursor.ts";
 import { fieldsOf, textIn } from "../../core/encoding/json-fields.ts";
@@ -131,4 +132,16 @@ export function manifestOf(json: unknown): Manifest | undefined {
   const hasTexts = ["id", "clusterId", "from", "to"].every((name) => textIn(fields, name));
   const hasLists = ["needs", "buckets", "blocks"].every((name) => Array.isArray(fields.get(name)));
   return hasTexts && hasLists ? (json as Manifest) : undefined;
+}
+
+/** The index of the last backup that has a full copy of the bucket. */
+export function fullBackupAt(
+  manifests: readonly Pick<Manifest, "buckets">[],
+  bucket: string,
+): number {
+  const at = manifests.findLastIndex(({ buckets }) =>
+    buckets.some(({ properties, isWhole }) => properties.name === bucket && isWhole),
+  );
+  if (at >= 0) return at;
+  throw new CliError(EXIT.checkFailed, `no backup of the chain has all keys of bucket '${bucket}'`);
 }
