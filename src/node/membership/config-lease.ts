@@ -94,7 +94,7 @@ export class ConfigLease {
     if (this.holds) return undefined;
     const { clock } = this.#modules;
     // Without a connection to a majority, waiting is pointless. Fail fast so that the client tries another node.
-    if (!this.#reachesMajority) return Promise.reject(refusal(outcome));
+    if (!this.#reachesMajority) return Promise.reject(this.#refusal(outcome));
     return new Promise((resolve, reject) => {
       const onRenewed = (): void => {
         timeout.cancel();
@@ -103,7 +103,7 @@ export class ConfigLease {
       this.#waiters.add(onRenewed);
       const timeout = clock.after(Math.min(WAIT_MS_MAX, until - clock.now()), () => {
         this.#waiters.delete(onRenewed);
-        reject(refusal(outcome));
+        reject(this.#refusal(outcome));
       });
     });
   }
@@ -210,26 +210,35 @@ export class ConfigLease {
    * two of four voters if one is lost.
    */
   #quorumOf(voters: ReadonlyMap<NodeId, string>): number {
+    return votesNeeded(voters, this.#withoutDisks(voters).length);
+  }
+
+  #withoutDisks(voters: ReadonlyMap<NodeId, string>): readonly NodeId[] {
     const { members, self } = this.#modules;
-    let lostDisks = 0;
+    const lost: NodeId[] = [];
     for (const [id, registered] of voters) {
       const member = members.get(id);
       const reported = id === self ? this.#voter() : member && voterOf(member);
       // With `claims`, an operator has accepted the loss, and the new directory votes in place of the registered one.
       if (reported?.directory === undefined || reported.claims) continue;
-      if (reported.directory !== registered) lostDisks += 1;
+      if (reported.directory !== registered) lost.push(id);
     }
-    return votesNeeded(voters, lostDisks);
+    return lost;
   }
-}
 
-function refusal(outcome: Outcome): KvError {
-  const detail = `no contact with a majority of members in the last ${LEASE_MS / 1_000} s; try another node`;
-  return new KvError("starting-or-draining", detail, {
-    reason: "no-majority",
-    outcome,
-    retryAfterMs: RETRY_AFTER_MS,
-  });
+  #refusal(outcome: Outcome): KvError {
+    const lost = this.#withoutDisks(this.#modules.clusterConfig().voters ?? new Map());
+    const advice =
+      lost.length === 0
+        ? "try another node"
+        : `${lost.join(", ")} started without the previous data directory, and cannot vote: see kv status`;
+    const detail = `no contact with a majority of members in the last ${LEASE_MS / 1_000} s; ${advice}`;
+    return new KvError("starting-or-draining", detail, {
+      reason: "no-majority",
+      outcome,
+      retryAfterMs: RETRY_AFTER_MS,
+    });
+  }
 }
 
 /** @returns undefined until the member has responded to a heartbeat */

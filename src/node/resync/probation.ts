@@ -103,13 +103,21 @@ export class Probation {
   }
 
   #isReady(peer: NodeId): boolean {
-    const { clock, responseOf } = this.#modules;
+    const { clusterConfig, responseOf } = this.#modules;
     const response = responseOf(peer);
     // A peer that stays down must not hold up the partitions that have other sources.
-    if (response === undefined)
-      return clock.now() - (this.#heardAt.get(peer) ?? this.#openedAt) >= RESTART_MS_MAX;
+    if (response === undefined) return this.#staysDown(peer);
     if (this.#stage === "announced") return this.#witnesses.has(peer);
     // A starting peer withholds its version while it may yet learn that it has lost data.
-    return !response.resynchronising && response.configVersion > 0;
+    if (!response.resynchronising) return response.configVersion > 0;
+    // Nor may it do so through another replacement, which is past its probation and cannot finish without it.
+    const others = clusterConfig().layout.others(this.#self);
+    return response.directory.position > 0 && others.some((other) => this.#staysDown(other));
+  }
+
+  #staysDown(peer: NodeId): boolean {
+    const { clock, responseOf } = this.#modules;
+    const silentMs = clock.now() - (this.#heardAt.get(peer) ?? this.#openedAt);
+    return responseOf(peer) === undefined && silentMs >= RESTART_MS_MAX;
   }
 }

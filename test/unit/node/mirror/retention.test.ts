@@ -213,7 +213,7 @@ test("a mirror catches up after a rebalance has copied records that are newer th
 test.each([false, true])(
   "a siblings mirror (two-way: %s) prunes and collects at both sites only what the peer has",
   async (twoWay) => {
-    const sites = await openSites("siblings", { diskFreeBytesMin: 1_000_000, diskPollMs: 1_000 });
+    const sites = await openSites("siblings");
     const [a, b] = [sites.a.node(1), sites.b.node(1)];
     await writeAt(sites, "a", { k: "1", deleted: "1" });
     await sites.mirror({ twoWay });
@@ -253,7 +253,7 @@ test("a reseed of a two-way siblings mirror keeps a write that is older than the
 test.each([false, true])(
   "a siblings mirror (two-way: %s) detaches from a lost peer, whose return undoes no delete",
   async (twoWay) => {
-    const sites = await openSites("siblings");
+    const sites = await openSites("siblings", { diskFreeBytesMin: 1_000_000, diskPollMs: 1_000 });
     await writeAt(sites, "a", { k: "1", deleted: "1" });
     await sites.mirror({ twoWay, retainedBytesMax: 1 });
     sites.network.cut();

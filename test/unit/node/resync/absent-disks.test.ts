@@ -88,6 +88,7 @@ test("the last voter of three changes the configuration only after consent", asy
   const { cluster, restart, n1, n2, n3 } = await open();
   await restart([n1, n2]);
   expect((await cluster.errorOf(n3.change(CREATE))).code).toBe("members-missing");
+  expect((await cluster.errorOf(n3.put("k", "v"))).message).toContain("n1, n2 started without");
   await restart([n1], [n1.disk], ACCEPT);
   await cluster.untilInSync();
   await cluster.run(n3.change(CREATE));

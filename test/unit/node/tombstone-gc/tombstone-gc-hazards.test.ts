@@ -127,8 +127,7 @@ describe("tombstone GC does not resurrect a deleted key", () => {
     ] as const) {
       node.kill();
       node.disk = disk;
-      // Without consent, the wiped nodes would stay on probation and copy nothing.
-      await cluster.run(node.start({ acceptDataLoss: disk !== snapshot }));
+      await cluster.run(node.start());
       // A fixed wait, because the resync of some partitions cannot finish while n4 is down.
       await cluster.time.advance(RESTART_MS_MAX + 30_000);
     }
