@@ -5,6 +5,7 @@ import { flagOf } from "../../src/core/config/config.ts";
 import { Certificates } from "../../src/node/io/certificates.ts";
 import { systemClock } from "../../src/node/io/system-clock.ts";
 import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
+import { AppliedFiles } from "../../src/node/io/files/watched-files.ts";
 import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";
 import { run } from "../support/processes/run.ts";
@@ -74,6 +75,19 @@ describe.skipIf(!needs("openssl"))("certificate files", () => {
       trusted: true,
     });
     expect(await statusWith(unused)).toMatchObject({ isValid: true, trusted: false });
+  });
+
+  test("a reload does not replace the certificate with an expired one", async () => {
+    const appliedFiles = new AppliedFiles();
+    const certificates = await Certificates.open(files, {
+      appliedFiles,
+      clock: systemClock,
+      telemetry: new RecordingTelemetry(),
+    });
+    const valid = certificates.credentials;
+    const cert = run("openssl", "x509", "-in", files.tlsCert, "-key", files.tlsKey, "-days", "0");
+    expect(() => appliedFiles.set("certificates", { ...valid, cert })).toThrow("has expired");
+    expect(certificates.credentials).toBe(valid);
   });
 
   test("a CA file may bundle several certificates, but is rejected if one is corrupt", async () => {

@@ -6,7 +6,9 @@ const EXPIRY_NOTICE_MS = 7 * 24 * 3_600_000;
 const RENEW = "Renew it in --tls-cert or --tls-ca: the node loads the files without a restart.";
 
 export function credentialProblems(status: ClusterStatus): readonly Problem[] {
-  return [...unusableFiles(status), ...expiredCertificate(status)];
+  const advice = "Correct --tls-cert or --tls-ca: the node loads the files without a restart.";
+  const untrusted = untrustedCertificate(status).map((what) => ({ what, advice }));
+  return [...unusableFiles(status), ...expiredCertificate(status), ...untrusted];
 }
 
 /** These may be intended: certificates can be short-lived, and a rotation begins with a new secret. */
@@ -15,7 +17,6 @@ export function credentialNotes(status: ClusterStatus): readonly string[] {
   const expiry = `the certificate '${subject}' in the chain of ${status.node} expires at ${expiresAt}. ${RENEW}`;
   return [
     ...(expiresInMs > 0 && expiresInMs < EXPIRY_NOTICE_MS ? [expiry] : []),
-    ...untrustedCertificate(status),
     ...changedSecret(status),
   ];
 }

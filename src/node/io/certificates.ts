@@ -58,6 +58,9 @@ export class Certificates {
       // use.
       apply: (renewed: Credentials) => {
         check(renewed, files);
+        const { validTo } = new X509Certificate(renewed.cert);
+        if (renewed.cert !== this.#credentials.cert && Date.parse(validTo) < modules.clock.wallMs())
+          throw unusableFileError(files, "tlsCert", "has expired", validTo);
         this.#chain = chainOf(renewed);
         for (const server of this.#servers) server.setSecureContext(renewed);
         this.#credentials = renewed;

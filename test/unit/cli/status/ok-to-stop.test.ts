@@ -6,6 +6,8 @@
 // `clusterOf(n)` is a node's status in a cluster of n members, by default with N=3 R=W=2. A node suspects a peer that
 // is slow (LATE_PEER) or unresponsive (SILENT_PEER).
 import { describe, expect, test } from "vitest";
+import type { ClusterStatus } from "../../../../src/client/calls/cluster-status.ts";
+import { credentialProblems } from "../../../../src/health/restart/credentials.ts";
 import { LATE_PEER, SILENT_PEER } from "../../../../src/core/membership/failure-detector.ts";
 import { FakeNode, problem, type Behaviour } from "../../../support/fakes/fake-node.ts";
 import { mirrorStatusOf } from "../../../support/processes/cluster-status.ts";
@@ -141,6 +143,13 @@ describe("kv member ok-to-stop checks that the node could rejoin", () => {
   ])("it refuses with '%s', unless the files are ignored", async (text, each) => {
     expect(await check("n3", reports({}, each))).toEqual([9, expect.stringContaining(text)]);
     expect(await check("n3 --ignore-files", reports({}, each))).toEqual([0, "ok to stop n3\n"]);
+  });
+
+  test("a certificate that the CA has not signed also fails the status", () => {
+    const status = { node: "n3", members: [{ id: "n1" }], ...credentials({ trusted: false }) };
+    expect(credentialProblems(status as unknown as ClusterStatus)).toMatchObject([
+      { what: expect.stringContaining("not signed") },
+    ]);
   });
 
   test.each([
