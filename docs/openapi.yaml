@@ -2017,6 +2017,7 @@ components:
       in: query
       description: For `kv backup restore`, in mode `lww`. The write loses to those made since this HLC timestamp.
       schema: { type: integer, format: int64 }
+      example: 3481600000000000
     Prefix:
       name: prefix
       in: query

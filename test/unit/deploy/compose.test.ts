@@ -318,6 +318,7 @@ describe("haproxy.cfg", () => {
       "read",
       "write",
       "any",
+      "any_read",
       "stream",
       "tried",
     ]);
@@ -334,8 +335,8 @@ describe("haproxy.cfg", () => {
     const defaultMs = milliseconds(onlyMatch(/^ {4}setenv KV_READ_TIMEOUT (\w+)/, HAPROXY_CFG));
     expect(defaultMs).toBeGreaterThan(OPTIONS.requestTimeoutMs.default ?? Infinity);
     const long = allMatches(/set-timeout server (\w+)/g, HAPROXY_CFG).map(milliseconds);
-    // The backends "read", "write", "any" and "stream" each raise the timeout for long requests.
-    expect(long).toHaveLength(4);
+    // The backends "read", "write", "any", "any_read" and "stream" each raise the timeout for long requests.
+    expect(long).toHaveLength(5);
     expect(Math.min(...long)).toBeGreaterThan(OPTIONS.requestTimeoutMaxMs.default ?? Infinity);
     const inner = milliseconds(onlyMatch(/^ {4}timeout server (\w+) # "write"/, HAPROXY_CFG));
     expect(inner).toBeGreaterThan(Math.max(...long));
