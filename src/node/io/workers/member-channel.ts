@@ -127,7 +127,10 @@ export class MemberChannel {
         const ended = new Promise<void>((resolve) => (this.#endProfile = resolve));
         void new Profiler()
           .record(message.profileKind, () => this.send({ kind: "profile" }).then(() => ended))
-          .catch((err: unknown) => void telemetry.log.warn({ err }, "a worker's profile failed"))
+          .catch((err: unknown) => {
+            telemetry.log.warn({ err }, "a worker's profile failed");
+            return undefined;
+          })
           .then((profile) => this.send({ kind: "profile", profile }));
         break;
       }
