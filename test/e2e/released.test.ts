@@ -153,7 +153,8 @@ test.each([
     expect(buckets.map(({ name }) => name)).toEqual(
       [...Object.keys(expected), ...extraBuckets].sort(),
     );
-    expect(removed).toEqual(["gone"]);
+    // From 0.8.0 on, a removed bucket's name is freed once its keys are purged.
+    expect(removed).toEqual(commit === RELEASE_0_8.commit ? [] : ["gone"]);
     expect(buckets.find(({ name }) => name === "single")?.n).toBe(single);
 
     // After finalisation, nodes may write formats that the old release cannot read.
