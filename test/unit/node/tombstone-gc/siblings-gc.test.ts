@@ -233,7 +233,8 @@ test("an intact copy survives a resync from the one source that has silently los
   for (const node of cluster.nodes) node.kill();
   n1.disk = backup;
   n2.disk.overwrite(storageKeyOf("k"), undefined);
-  for (const node of [n2, n1]) await cluster.run(node.start());
+  // Without n3 there is no majority of voters, so the resync needs consent.
+  for (const node of [n2, n1]) await cluster.run(node.start({ acceptDataLoss: node === n1 }));
   await cluster.time.advance(COLLECTION_MS);
   expect([n1.resync, n1.siblings("other")?.siblings.length]).toEqual([undefined, 1]);
   expect(actorCounts(cluster)).toEqual([0, 0, 1]);
