@@ -187,7 +187,8 @@ describe("a change waits for the lease of a partitioned coordinator-only node", 
       const cutAt = cluster.time.now();
       for (const node of majority) node.kill();
       for (const restore of restores) restore();
-      await cluster.run(Promise.all(majority.map((node) => node.start())));
+      // Restored copies have no vote without consent.
+      await cluster.run(Promise.all(majority.map((node) => node.start({ acceptDataLoss: true }))));
       for (const node of restarts === 0 ? [] : majority) {
         await cluster.time.advance(1_000);
         await cluster.run(node.stop());

@@ -268,7 +268,9 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     await cluster.time.advance(1_000);
     n2.kill();
     await restartOn(cluster, n1, new MemoryDisk());
-    await restartOn(cluster, n2, new MemoryDisk());
+    // Two of three votes are lost, which needs consent.
+    n2.disk = new MemoryDisk();
+    await cluster.run(n2.start({ acceptDataLoss: true }));
     await cluster.untilInSync();
     expect([n1, n2].map(recordsOf)).toEqual([recordsOf(n3), recordsOf(n3)]);
   });
@@ -386,6 +388,8 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const warnings = n1.telemetry.lines.filter(({ message }) => /could not store/.test(message));
     // At most one warning per reporting peer, not one per heartbeat.
     expect(warnings.length).toBeLessThanOrEqual(2);
+    // Lets its probation end.
+    await cluster.time.advance(5_000);
     // Commit more batches than were lost, so that its position no longer reveals the rollback.
     for (const key of KEYS) await cluster.run(n2.put(key, "v", { w: 3 }));
     await cluster.time.advance(1_000);
@@ -537,8 +541,10 @@ test("while one of two peers is down, a resync copies from the other only once, 
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   await writeAll(cluster, n2, "v");
   await cluster.time.advance(100);
-  n3.kill();
   await restartOn(cluster, n1, new MemoryDisk());
+  // After n1's probation, and before its copy begins.
+  await cluster.time.advance(3_000);
+  n3.kill();
   await cluster.time.advance(600_000);
   expect(n1.telemetry.count("resyncRecords")).toBe(KEYS.length);
   const copiedBytes = n1.telemetry.count("resyncBytes");
