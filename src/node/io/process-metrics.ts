@@ -91,7 +91,7 @@ export function addedUsage(
   return sum;
 }
 
-/** Changes what a scrape shows. prom-client sets these gauges anew each time, some from another gauge's `collect`. */
+/** Changes what a scrape shows. prom-client resets these gauges at each scrape, some from another gauge's `collect`. */
 function adjustGauge(registry: Registry, name: string, adjust: (own: number) => number): void {
   const gauge = registry.getSingleMetric(name);
   if (!(gauge instanceof Gauge)) return;
