@@ -62,7 +62,8 @@ describe("a replica of a strong bucket that lost its disk (N=3)", () => {
       cluster.deliveryPolicy = () => [LATENCY_MS];
       wiped.kill();
       wiped.disk = new MemoryDisk();
-      await wiped.start();
+      // Without consent, its probation would last until the stalled disk has stored the new directory.
+      await cluster.run(wiped.start({ acceptDataLoss: true }));
       await cluster.untilConnected();
       await cluster.untilInSync();
       // Read from the majority without `slow`, then from the one without `other`. The stalled "two"

@@ -14,14 +14,14 @@ async function rebalanceEndsWithin(minutes: number, cluster: VirtualCluster): Pr
   return false;
 }
 
-/** With W=1 a corrupt record cannot be repaired from other replicas, so its partition cannot be transferred. */
+/** With N=1 a corrupt record cannot be repaired from other replicas, so its partition cannot be transferred. */
 test.each([
-  { w: 2, completes: true },
-  { w: 1, completes: false },
+  { n: 3, w: 2, completes: true },
+  { n: 3, w: 1, completes: true },
+  { n: 1, w: 1, completes: false },
 ])(
-  "a corrupt record blocks a rebalance only if it cannot be repaired (W=$w, completes: $completes)",
-  async ({ w, completes }) => {
-    const n = 3;
+  "a corrupt record blocks a rebalance only if it cannot be repaired (N=$n, W=$w, completes: $completes)",
+  async ({ n, w, completes }) => {
     const cluster = await VirtualCluster.open({
       bucket: { n, w, r: n - w + 1 },
       options: { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 },
