@@ -1,37 +1,42 @@
-import { readFile, rm, writeFile } from "node:fs/promises";
+import { rm, writeFile } from "node:fs/promises";
 import process from "node:process";
 import { Option } from "commander";
-import { fileText } from "../../core/encoding/file-text.ts";
 import type { OptionTexts } from "../../core/config/parse-config.ts";
 import type { RunningNode } from "../../node/main.ts";
 import { DevParent } from "../dev/parent.ts";
-import { EXIT } from "../exit-code.ts";
+import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
+import { readText } from "../files/read-text.ts";
 import type { KvCommand } from "../kv-command.ts";
+import { bundleOptions } from "../provision/bundle.ts";
 import { addOptionTable, parseConfigFile, parseServeOptions } from "../serve-options.ts";
 import type { Shell } from "../shell.ts";
 
 export function addServe(program: KvCommand, shell: Shell): void {
   const command = program
     .command("serve")
+    .argument("[BUNDLE]", "a node's directory from `kv init`; --data defaults to BUNDLE/data")
     .summary("run one node")
     .description(
       "Runs one node until SIGTERM, SIGINT or the closing of its terminal, then drains and stops it; a further " +
         "SIGTERM or SIGINT stops it immediately. " +
         'Each option can be set in a JSON file (--config, with keys such as "peerListen"), in a variable ' +
-        "or on the command line. The command line overrides the variable, and the variable overrides the file.",
+        "or on the command line. The command line overrides the variable, and the variable overrides the file or bundle.",
     )
     .option("--config <FILE>", "JSON file of options (KV_CONFIG)")
     .addOption(new Option("--as-worker").hideHelp());
   addOptionTable(command);
   command
-    .examples(`kv serve --id n1 --listen 127.0.0.1:7080 --peer-listen 127.0.0.1:7180 --data data/n1 \\
-  --peers n1=127.0.0.1:7180,n2=127.0.0.1:7181,n3=127.0.0.1:7182`)
-    .run(async (_output, flags: Record<string, unknown>) => {
+    .examples(
+      "kv serve prod/n1",
+      `kv serve --id n1 --listen 127.0.0.1:7080 --peer-listen 127.0.0.1:7180 --data data/n1 \\
+  --peers n1=127.0.0.1:7180,n2=127.0.0.1:7181,n3=127.0.0.1:7182`,
+    )
+    .run(async (_output, bundle: string | undefined, flags: Record<string, unknown>) => {
       const entries = new Map(Object.entries(flags));
       if (entries.has("asWorker")) return serveAsWorker(shell);
       const configFile = entries.get("config") ?? shell.env["KV_CONFIG"];
-      const file = typeof configFile === "string" ? await readConfigFile(configFile) : new Map();
+      const file = await fileOptions(bundle, configFile);
       const config = parseServeOptions({ flags: entries, env: shell.env, file });
       // Loaded here, so that the other commands start without a storage engine.
       const { startNode } = await import("../../node/main.ts");
@@ -62,12 +67,14 @@ async function serveAsWorker(shell: Shell): Promise<number> {
   return EXIT.ok;
 }
 
-async function readConfigFile(file: string): Promise<OptionTexts> {
-  try {
-    return parseConfigFile(fileText(await readFile(file)), file);
-  } catch (error) {
-    throw error instanceof Error && "syscall" in error ? fileError("read", file, error) : error;
-  }
+async function fileOptions(bundle: string | undefined, file: unknown): Promise<OptionTexts> {
+  if (typeof file !== "string") return bundle === undefined ? new Map() : bundleOptions(bundle);
+  if (bundle === undefined) return parseConfigFile(await readText(file), file);
+  throw new CliError(
+    EXIT.usage,
+    `both the bundle '${bundle}' and --config (or KV_CONFIG) '${file}' are given`,
+    "Move the file's options into the bundle's node.json.",
+  );
 }
 
 async function writePidFile(file: string, node: RunningNode): Promise<void> {

@@ -1,0 +1,73 @@
+// A bundle is a directory with everything that one node needs. It contains no paths, so it can be copied anywhere.
+import { X509Certificate } from "node:crypto";
+import { existsSync } from "node:fs";
+import { join, resolve } from "node:path";
+import type { Config } from "../../core/config/config.ts";
+import type { OptionTexts } from "../../core/config/parse-config.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import { readText } from "../files/read-text.ts";
+import { parseConfigFile, parseServeOptions } from "../serve-options.ts";
+
+/** The files of every bundle, by the option of `kv serve` that each supplies. */
+export const BUNDLE_FILES = {
+  config: "node.json",
+  tlsCert: "node.pem",
+  tlsKey: "node.key",
+  tlsCa: "ca.pem",
+  secretFile: "secret",
+  initialUsers: "initial-users.json",
+} as const;
+
+/** A bundle has this file only while the cluster's secret is being rotated. */
+export const FORMER_SECRET_FILE = "secret-former";
+
+export interface Bundle extends Pick<Config, "id" | "role" | "clusterId" | "listen"> {
+  /** The name or IP address by which others reach the node. */
+  readonly host: string;
+  /** Undefined for a coordinator-only node. */
+  readonly peerListen: Config["peerListen"] | undefined;
+}
+
+/** @throws CliError or KvError that names the missing or invalid file or option */
+export async function readBundle(directory: string): Promise<Bundle> {
+  const file = await bundleOptions(directory);
+  const config = parseServeOptions({ flags: new Map(), env: {}, file });
+  for (const name of Object.values(BUNDLE_FILES)) await readText(join(directory, name));
+  const { subjectAltName = "" } = await readCertificate(join(directory, BUNDLE_FILES.tlsCert));
+  const { id, role, clusterId, listen, peers } = config;
+  // A coordinator-only node is not among the peers, but its host is the first name in its certificate.
+  const [, firstName = listen.host] = /^(?:DNS|IP Address):([^,]+)/.exec(subjectAltName) ?? [];
+  const host = peers.find((peer) => peer.id === id)?.address.host ?? canonicalHost(firstName);
+  const peerListen = role === "member" ? config.peerListen : undefined;
+  return { id, role, clusterId, host, listen, peerListen };
+}
+
+/** The options of `kv serve BUNDLE`. They take the place of a `--config` file. */
+export async function bundleOptions(directory: string): Promise<OptionTexts> {
+  const { config, ...files } = BUNDLE_FILES;
+  const path = join(directory, config);
+  const advice = "A bundle is one node's directory from `kv init`, such as prod/n1.";
+  const own = parseConfigFile(await readText(path, advice), path);
+  const implied = new Map<string, string>(Object.entries(files));
+  if (own.get("role") !== "coordinator") implied.set("data", "data");
+  if (existsSync(join(directory, FORMER_SECRET_FILE)))
+    implied.set("secretFormerFile", FORMER_SECRET_FILE);
+  const paths = [...implied].map(([option, name]) => [option, resolve(directory, name)] as const);
+  return new Map([...paths, ...own]);
+}
+
+export async function readCertificate(path: string): Promise<X509Certificate> {
+  const pem = await readText(path);
+  try {
+    return new X509Certificate(pem);
+  } catch {
+    throw new CliError(EXIT.usage, `${path} contains no PEM certificate`);
+  }
+}
+
+/** One spelling for each host: lower case, and the shortest form of an IPv6 address. */
+export function canonicalHost(host: string): string {
+  return host.includes(":")
+    ? new URL(`http://[${host}]`).hostname.slice(1, -1)
+    : host.toLowerCase();
+}
