@@ -53,7 +53,7 @@ export async function runSnippets(snippets: readonly string[]): Promise<readonly
       const { stdout } = await promisify(execFile)(process.execPath, [
         join(folder.path, `${i}.js`),
       ]);
-      outputs.push(stdout.trimEnd().split("\n"));
+      outputs.push(stdout === "" ? [] : stdout.trimEnd().split("\n"));
     }
     return outputs;
   } finally {

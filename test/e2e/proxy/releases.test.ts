@@ -25,7 +25,8 @@ function withPreviousConfig(program: ProxyProgram, host: string): ProxyProgram {
     ...program,
     generate: ({ listen }) =>
       text
-        .replaceAll(/kv\d:7080/g, host)
+        // An IP address needs no `resolve`, which nginx has only since 1.27.3.
+        .replaceAll(/kv\d:7080( resolve\b)?/g, host)
         .replace(/:?8080/, listen)
         .replace("access_log /dev/stdout ", 'access_log "" '),
   };
