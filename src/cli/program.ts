@@ -26,6 +26,8 @@ import { addMirrorCommands } from "./commands/bucket/mirror.ts";
 import { addPlanCommands } from "./commands/plan.ts";
 import { addProfileCommands } from "./commands/profile.ts";
 import { addProxyConfig } from "./commands/proxy-config.ts";
+import { addCertCommands } from "./commands/provision/cert.ts";
+import { addInit } from "./commands/provision/init.ts";
 import { addPut } from "./commands/values/put.ts";
 import { addCompact } from "./commands/compact.ts";
 import { addRepair } from "./commands/repair.ts";
@@ -136,7 +138,7 @@ const GROUPS = [
       addDebugCommands,
     ],
   ],
-  ["Nodes:", [addDev, addServe, addUserCommands, addProxyConfig]],
+  ["Nodes:", [addDev, addInit, addServe, addCertCommands, addUserCommands, addProxyConfig]],
   ["Tests:", [addTestCommands, addCheck]],
   ["This program:", [addConfigCommands, addProfileCommands, addCompletion, addVersion]],
 ] as const;

@@ -57,11 +57,18 @@ export async function bundleOptions(directory: string): Promise<OptionTexts> {
 }
 
 export async function readCertificate(path: string): Promise<X509Certificate> {
-  const pem = await readText(path);
+  return (await readCertificates(path))[0];
+}
+
+export async function readCertificates(
+  path: string,
+): Promise<readonly [X509Certificate, ...X509Certificate[]]> {
+  const [first = "", ...others] =
+    (await readText(path)).match(/-----BEGIN CERT.*?END CERTIFICATE-----/gs) ?? [];
   try {
-    return new X509Certificate(pem);
+    return [new X509Certificate(first), ...others.map((pem) => new X509Certificate(pem))];
   } catch {
-    throw new CliError(EXIT.usage, `${path} contains no PEM certificate`);
+    throw new CliError(EXIT.usage, `${path} contains no PEM certificate, or a corrupt one`);
   }
 }
 

@@ -6,6 +6,8 @@ import { SETTING_NAMES, type SettingName } from "./table.ts";
 
 /** Top-level commands that load no profile: they contact no node, or are needed to repair the profiles file. */
 const WITHOUT_PROFILE = new Set([
+  "init",
+  "cert",
   "serve",
   "dev",
   "version",

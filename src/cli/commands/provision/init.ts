@@ -1,0 +1,171 @@
+import { basename, resolve } from "node:path";
+import type { Command } from "commander";
+import { parseClusterId } from "../../../core/ids.ts";
+import { CliError, EXIT } from "../../exit-code.ts";
+import type { KvCommand } from "../../kv-command.ts";
+import { shellWord } from "../../output/quoting.ts";
+import { changeCluster, type Context, type Outcome } from "../../provision/change-cluster.ts";
+import { ClusterDirectory, FILES } from "../../provision/cluster-directory.ts";
+import { createCluster } from "../../provision/create-cluster.ts";
+import { installStep, stepsText } from "../../provision/install-steps.ts";
+import { newNodes, replacement, without, type NodeFlags } from "../../provision/inventory-edits.ts";
+import {
+  asPeer,
+  isMember,
+  peerText,
+  type Inventory,
+  type InventoryNode,
+} from "../../provision/inventory.ts";
+import { NODE_FORM, parseBind, parseHosts, parsePort } from "../../provision/node-arguments.ts";
+import { asUsage } from "../../proxy/flags.ts";
+import type { GlobalFlags } from "../../settings/global-flags.ts";
+import type { Shell } from "../../shell.ts";
+
+const MODES = ["add", "replace", "coordinator", "forget", "update"] as const;
+const PROXY_PORT = 8443;
+
+interface InitFlags
+  extends GlobalFlags, NodeFlags, Partial<Record<(typeof MODES)[number], boolean>> {
+  readonly coordinator?: boolean;
+  readonly proxy?: readonly string[];
+  readonly proxyPort?: number;
+}
+
+interface Result extends Outcome {
+  /** The nodes to install. */
+  readonly nodes: readonly InventoryNode[];
+}
+
+export function addInit(program: KvCommand, shell: Shell): void {
+  program
+    .command("init")
+    .argument("<DIR>", "the directory to create or change; its name is the cluster's")
+    .argument("[NODE...]", `${NODE_FORM}; the ports default to 7080 and PORT + 100`)
+    .summary("create the files of a secure cluster")
+    .description(
+      "Creates a directory with a CA, the cluster's secret, tokens, files for nginx and Prometheus, and one bundle per " +
+        "node for `kv install` or `kv serve`. Saves an operator's profile under the cluster's name, or --profile. " +
+        "Later calls query the cluster for its members and update these files, but never change the cluster.",
+    )
+    .option("--add", "create bundles for new members")
+    .option("--replace", "update bundles for new machines; NODE is ID or ID=HOST…")
+    .option("--coordinator", "create bundles for coordinator-only nodes")
+    .option("--forget", "drop nodes that are not members from the files; NODE is ID")
+    .option("--update", "only update the files, as after `kv member rm` or with a new secret")
+    .option(
+      "--bind <IP>",
+      "where these nodes listen (default: HOST, or 0.0.0.0 if that is a name)",
+      parseBind,
+    )
+    .option("--names <HOST,…>", "more names or addresses for these nodes' certificates", parseHosts)
+    .option("--proxy <HOST,…>", "nginx's names or addresses, besides localhost", parseHosts)
+    .option("--proxy-port <PORT>", `nginx's HTTPS port (default: ${PROXY_PORT})`, parsePort)
+    .examples(
+      "kv init prod n1@a=10.0.0.1 n2@b=10.0.0.2 n3@c=kv3.example.com",
+      "kv init prod --add n4@a=10.0.0.4",
+      "kv init prod --replace n2=10.0.0.5",
+    )
+    .run(async (output, path: string, texts: string[], _flags: unknown, command: Command) => {
+      const flags = command.optsWithGlobals<InitFlags>();
+      const context = { directory: new ClusterDirectory(path), command, output, shell };
+      const isNew = modeOf(flags, texts) === undefined;
+      const result = await (isNew ? create : change)(texts, flags, context);
+      const { name: cluster, profile } = result.inventory;
+      const next = nextSteps(context.directory, result);
+      const bundles = result.nodes.map(({ id, host }) => ({ id, host, path: resolve(path, id) }));
+      const summary = isNew
+        ? `Created ${path}. Keep it private, and back it up.`
+        : `Updated ${path}.`;
+      if (output.forPrograms) await output.json({ cluster, profile, bundles, next });
+      else await output.data(stepsText(summary, next));
+      return EXIT.ok;
+    });
+}
+
+function modeOf(flags: InitFlags, texts: readonly string[]): string | undefined {
+  const [mode, other] = MODES.filter((one) => flags[one] === true);
+  if (other !== undefined)
+    throw new CliError(EXIT.usage, `--${mode} and --${other} need separate calls`);
+  if (mode === "update" && (texts[0] ?? flags.bind ?? flags.names) !== undefined)
+    throw new CliError(EXIT.usage, "--update takes no NODE, --bind or --names; use --replace ID");
+  if (mode !== "update" && texts.length === 0)
+    throw new CliError(EXIT.usage, `no node is given; write each as ${NODE_FORM}`);
+  return mode;
+}
+
+async function create(
+  texts: readonly string[],
+  flags: InitFlags,
+  context: Context,
+): Promise<Result> {
+  const name = asUsage("DIR", parseClusterId)(basename(resolve(context.directory.path)));
+  const nodes = newNodes(texts, flags, () => false);
+  const { profile = name, proxy: hosts = [], proxyPort: port = PROXY_PORT } = flags;
+  const members = nodes.flatMap(asPeer);
+  const inventory: Inventory = {
+    version: 1,
+    name,
+    profile,
+    nodes,
+    members,
+    proxy: { hosts, port },
+  };
+  const kv = await createCluster(inventory, context);
+  if (nodes.length < 3)
+    await context.output.warn("a cluster needs three members to tolerate the failure of one");
+  return { inventory, kv, nodes, configs: [] };
+}
+
+async function change(
+  texts: readonly string[],
+  flags: InitFlags,
+  context: Context,
+): Promise<Result> {
+  const { directory } = context;
+  let nodes: readonly InventoryNode[] = [];
+  const outcome = await changeCluster((current) => {
+    const { proxy: hosts = current.proxy.hosts, proxyPort: port = current.proxy.port } = flags;
+    const inventory = { ...current, proxy: { hosts, port } };
+    if (flags.forget === true) return without(inventory, texts);
+    if (flags.replace === true) {
+      nodes = texts.map((text) => replacement(inventory, text, flags));
+      return {
+        ...inventory,
+        nodes: current.nodes.map((old) => nodes.find(({ id }) => id === old.id) ?? old),
+      };
+    }
+    const isListed = (id: string): boolean => current.nodes.some((node) => node.id === id);
+    nodes = newNodes(
+      texts,
+      flags,
+      (id) => isListed(id) || isMember(current, id) || directory.has(id),
+    );
+    const leftover = nodes.find(({ id }) => directory.has(id) && !isListed(id));
+    if (leftover === undefined) return { ...inventory, nodes: [...current.nodes, ...nodes] };
+    const path = directory.pathOf(leftover.id);
+    throw new CliError(EXIT.usage, `${path} already exists`, "Move it away, or choose another id.");
+  }, context);
+  const certificate = flags.proxy === undefined ? [] : [directory.pathOf(FILES.nginxCert)];
+  return { ...outcome, nodes, configs: [...certificate, ...outcome.configs] };
+}
+
+function nextSteps(
+  directory: ClusterDirectory,
+  { inventory, nodes, kv, configs }: Result,
+): readonly string[] {
+  const joins = inventory.nodes
+    .flatMap(asPeer)
+    .filter(({ id }) => !isMember(inventory, id))
+    .map((peer) =>
+      nodes.some(({ id }) => id === peer.id)
+        ? `${kv} member add ${shellWord(peerText(peer))} --wait`
+        : `# ${peer.id} is not a known member. If it is gone: kv init ${shellWord(directory.path)} --forget ${peer.id}`,
+    );
+  const reload = configs.length === 0 ? [] : [`# Deploy and reload: ${configs.join(", ")}`];
+  return [
+    ...nodes.map((node) => installStep(directory, node)),
+    ...joins,
+    `${kv} status`,
+    ...reload,
+  ];
+}

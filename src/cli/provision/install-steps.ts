@@ -1,0 +1,17 @@
+import { isLoopback } from "../../core/config/parse-config.ts";
+import { shellWord } from "../output/quoting.ts";
+import type { ClusterDirectory } from "./cluster-directory.ts";
+import type { InventoryNode } from "./inventory.ts";
+
+/** The command line that starts a node from its bundle. */
+export function installStep(directory: ClusterDirectory, node: InventoryNode): string {
+  const { id, host } = node;
+  const bundle = shellWord(directory.pathOf(id));
+  if (isLoopback(node)) return `kv serve ${bundle} &`;
+  const target = host.includes(":") ? `'[${host}]:'` : `${host}:`;
+  return `scp -r ${bundle} ${target} && ssh -t ${host} sudo kv install ${id}`;
+}
+
+export function stepsText(summary: string, steps: readonly string[]): string {
+  return `${summary} Next:\n${steps.map((step) => `  ${step}\n`).join("")}`;
+}

@@ -1,0 +1,69 @@
+import { resolve } from "node:path";
+import { CliError, EXIT } from "../exit-code.ts";
+import { shellWord } from "../output/quoting.ts";
+import type { Env } from "../settings/effective.ts";
+import { NO_PROFILE, ProfileFile } from "../settings/profile-file.ts";
+import { isProfileName } from "../settings/profiles.ts";
+import { listOf, type SettingName } from "../settings/table.ts";
+import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
+import { endpointOf, type Inventory, type InventoryNode } from "./inventory.ts";
+
+/** These take precedence over the default profile. */
+const VARIABLES = ["KV_PROFILE", "KV_ENDPOINTS", "KV_CA", "KV_TOKEN_FILE"];
+
+/** @throws CliError unless the name is free, or that profile uses this directory's CA */
+export async function checkProfile(
+  directory: ClusterDirectory,
+  name: string,
+  env: Env,
+): Promise<void> {
+  const advice = "Choose another name with --profile NAME";
+  if (!isProfileName(name) || name === NO_PROFILE)
+    throw new CliError(EXIT.usage, `'${name}' cannot be the name of a profile`, `${advice}.`);
+  const existing = (await ProfileFile.of(env)?.read())?.profiles.get(name);
+  const ca = resolve(directory.pathOf(FILES.ca));
+  if (existing === undefined || existing.get("ca") === ca) return;
+  throw new CliError(
+    EXIT.usage,
+    `the profile '${name}' already exists, and does not use ${ca}`,
+    `${advice}, or remove it with \`kv profile rm ${name}\`.`,
+  );
+}
+
+/**
+ * Saves the profile. With `before`, an existing one only gains and loses the endpoints that have changed since.
+ * @returns the `kv` command line that selects the cluster
+ */
+export async function saveProfile(
+  directory: ClusterDirectory,
+  { profile: name, nodes }: Inventory,
+  { before, env }: { readonly before?: readonly InventoryNode[]; readonly env: Env },
+): Promise<string> {
+  const now = nodes.map(endpointOf);
+  const ca = resolve(directory.pathOf(FILES.ca));
+  const token = resolve(directory.pathOf(FILES.operatorToken));
+  const file = ProfileFile.of(env);
+  if (file === undefined)
+    return ["kv", "-e", now.join(), "--ca", ca, "--token-file", token].map(shellWord).join(" ");
+  await file.change(({ current, profiles }) => {
+    const old = before && profiles.get(name);
+    const was = old && before.map(endpointOf);
+    const kept = listOf(old?.get("endpoints") ?? "").filter(
+      (one) => now.includes(one) || !was?.includes(one),
+    );
+    const endpoints = [...new Set([...kept, ...now.filter((one) => !was?.includes(one))])];
+    const texts = new Map<SettingName, string>(
+      old ?? [
+        ["ca", ca],
+        ["tokenFile", token],
+      ],
+    );
+    texts.set("endpoints", endpoints.join() || now.join());
+    return {
+      current: old ? current : (current ?? name),
+      profiles: new Map([...profiles, [name, texts]]),
+    };
+  });
+  const isDefault = (await file.read()).current === name && !VARIABLES.some((one) => env[one]);
+  return isDefault ? "kv" : `kv --profile ${name}`;
+}

@@ -1,0 +1,71 @@
+import { rm } from "node:fs/promises";
+import { isIP } from "node:net";
+import { join } from "node:path";
+import { addressText } from "../../core/address.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import { parseConfigFile } from "../serve-options.ts";
+import { BUNDLE_FILES } from "./bundle.ts";
+import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
+import { jsonText, peersOf, type Inventory, type InventoryNode } from "./inventory.ts";
+
+/** A bundle's secret is replaced only if it stays as the former one. Otherwise its last copy could be lost. */
+export async function checkSecrets(
+  directory: ClusterDirectory,
+  { nodes }: Inventory,
+): Promise<void> {
+  const path = directory.pathOf(FILES.secret);
+  const current = (await directory.read(FILES.secret)).trim();
+  if (current === "") throw new CliError(EXIT.usage, `${path} is empty`);
+  const former = (await directory.readOptional(FILES.formerSecret))?.trim();
+  for (const { id } of nodes) {
+    const own = (await directory.readOptional(join(id, FILES.secret)))?.trim() ?? current;
+    if (own === current || own === former) continue;
+    throw new CliError(
+      EXIT.usage,
+      `the secret in the bundle of ${id} differs from ${path}`,
+      `Put the newer one in ${path}, and the older one in ${directory.pathOf(FILES.formerSecret)}.`,
+    );
+  }
+}
+
+/** Writes all but the certificates. In node.json, only `peers` and the addresses of a node that has moved change. */
+export async function writeBundles(
+  directory: ClusterDirectory,
+  inventory: Inventory,
+  before: readonly InventoryNode[],
+): Promise<void> {
+  const isRotating = directory.has(FILES.formerSecret);
+  const shared = [
+    ...(isRotating ? [FILES.formerSecret] : []),
+    FILES.secret,
+    FILES.ca,
+    FILES.initialUsers,
+  ];
+  for (const node of inventory.nodes) {
+    for (const name of shared)
+      await directory.write(join(node.id, name), await directory.read(name));
+    if (!isRotating) await rm(directory.pathOf(join(node.id, FILES.formerSecret)), { force: true });
+    const file = join(node.id, BUNDLE_FILES.config);
+    const kept = parseConfigFile(
+      (await directory.readOptional(file)) ?? "{}",
+      directory.pathOf(file),
+    );
+    const own = ownOptions(node);
+    const hasMoved = !before.some((old) => jsonText(ownOptions(old)) === jsonText(own));
+    const options = {
+      ...own,
+      clusterId: inventory.name,
+      ...Object.fromEntries(kept),
+      ...(hasMoved && own),
+    };
+    await directory.write(file, jsonText({ ...options, peers: peersOf(inventory, node) }));
+  }
+}
+
+function ownOptions({ id, host, port, peerPort, bind }: InventoryNode): Record<string, string> {
+  // On its own machine, a name often resolves to a loopback address such as 127.0.1.1, which no peer could reach.
+  const local = bind ?? (isIP(host) !== 0 || host === "localhost" ? host : "0.0.0.0");
+  const listen = addressText({ host: local, port });
+  if (peerPort === undefined) return { id, role: "coordinator", listen };
+  return { id, listen, peerListen: addressText({ host: local, port: peerPort }) };
+}

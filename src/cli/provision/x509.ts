@@ -1,0 +1,93 @@
+// The only module that uses the X.509 library. Import it dynamically: other commands and the nodes must not load it.
+// oxlint-disable-next-line import/no-unassigned-import -- the library needs this polyfill before it loads
+import "reflect-metadata";
+import { createPublicKey, webcrypto, type KeyObject } from "node:crypto";
+import { isIP } from "node:net";
+import * as x509 from "@peculiar/x509";
+
+const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
+/** A machine whose clock or time zone is wrong still accepts a new certificate. */
+const BACKDATE_MS = 24 * 3_600_000;
+
+export interface Ca {
+  readonly pem: string;
+  readonly key: KeyObject;
+}
+
+export interface Leaf {
+  readonly commonName: string;
+  readonly key: KeyObject;
+  readonly hosts: readonly string[];
+  /** A node is also a TLS client of its peers. */
+  readonly isClient: boolean;
+  readonly lifetimeMs: number;
+}
+
+export function createCa(cluster: string, key: KeyObject, lifetimeMs: number): Promise<string> {
+  return signCa(new x509.Name(`OU=${cluster}, CN=Quorate CA`), key, lifetimeMs);
+}
+
+/** With the same subject and key, the old and the new certificate each verify everything that the CA has signed. */
+export function renewCa({ pem, key }: Ca, lifetimeMs: number): Promise<string> {
+  return signCa(new x509.X509Certificate(pem).subjectName, key, lifetimeMs);
+}
+
+export function issue(leaf: Leaf, ca: Ca): Promise<string> {
+  const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
+  return sign({
+    subject: { name: new x509.Name(`CN=${leaf.commonName}`), key: leaf.key },
+    issuer: { name: new x509.X509Certificate(ca.pem).subjectName, key: ca.key },
+    lifetimeMs: leaf.lifetimeMs,
+    extensions: [
+      new x509.BasicConstraintsExtension(false, undefined, true),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
+      new x509.ExtendedKeyUsageExtension(leaf.isClient ? [serverAuth, clientAuth] : [serverAuth]),
+      new x509.SubjectAlternativeNameExtension(
+        [...new Set(leaf.hosts)].map((value) => ({ type: isIP(value) ? "ip" : "dns", value })),
+      ),
+    ],
+  });
+}
+
+function signCa(name: x509.Name, key: KeyObject, lifetimeMs: number): Promise<string> {
+  const { keyCertSign, cRLSign } = x509.KeyUsageFlags;
+  const extensions = [
+    new x509.BasicConstraintsExtension(true, 0, true),
+    new x509.KeyUsagesExtension(keyCertSign | cRLSign, true),
+  ];
+  return sign({ subject: { name, key }, issuer: { name, key }, lifetimeMs, extensions });
+}
+
+interface Party {
+  readonly name: x509.Name;
+  readonly key: KeyObject;
+}
+
+interface SigningRequest {
+  readonly subject: Party;
+  readonly issuer: Party;
+  readonly lifetimeMs: number;
+  readonly extensions: readonly x509.Extension[];
+}
+
+async function sign({ subject, issuer, lifetimeMs, extensions }: SigningRequest): Promise<string> {
+  const publicKeyOf = ({ key }: Party): x509.PublicKey =>
+    new x509.PublicKey(createPublicKey(key).export({ type: "spki", format: "pem" }).toString());
+  const pkcs8 = issuer.key.export({ type: "pkcs8", format: "der" });
+  const certificate = await x509.X509CertificateGenerator.create({
+    subject: subject.name,
+    issuer: issuer.name,
+    notBefore: new Date(Date.now() - BACKDATE_MS),
+    notAfter: new Date(Date.now() + lifetimeMs),
+    publicKey: publicKeyOf(subject),
+    signingKey: await webcrypto.subtle.importKey("pkcs8", pkcs8, ALGORITHM, false, ["sign"]),
+    signingAlgorithm: ALGORITHM,
+    // Strict verifiers, such as that of Python 3.13, require both key identifiers.
+    extensions: [
+      ...extensions,
+      await x509.SubjectKeyIdentifierExtension.create(publicKeyOf(subject)),
+      await x509.AuthorityKeyIdentifierExtension.create(publicKeyOf(issuer)),
+    ],
+  });
+  return `${certificate.toString("pem")}\n`;
+}
