@@ -179,7 +179,7 @@ function describeProgram(program: KvCommand, shell: Shell, argv: readonly string
     .exitOverride()
     .hook("preAction", async (_program, command) => {
       await applySettings(command, shell.env);
-      const ineffective = ineffectiveFlags(command);
+      const ineffective = ineffectiveFlags(command, shell.env);
       if (ineffective !== undefined)
         await new Output(outputOptions(program.opts()), shell).warn(ineffective);
     })

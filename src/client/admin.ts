@@ -43,6 +43,14 @@ import type { ConfigCall } from "./calls/config-call.ts";
 import { refusalOf, type HttpResponse } from "./responses/response.ts";
 import { interpretReady, type Readiness } from "./responses/results.ts";
 import { spreadable } from "./arguments.ts";
+import {
+  EXPORT_USERS,
+  LIST_USERS,
+  replaceUsersCall,
+  type ExportedUsers,
+  type UserList,
+  type UsersReplacement,
+} from "./calls/user-calls.ts";
 
 type Perform = <T>(call: ConfigCall<T>, options: RequestOptions) => Promise<T>;
 type RequestOnce = <T>(
@@ -117,6 +125,24 @@ export class Admin {
     const { acceptDataLoss, dead } = options;
     const call = removeMemberCall(id, { acceptDataLoss, dead });
     return this.#perform(call, without(options, "acceptDataLoss", "dead"));
+  }
+
+  /** Lists the users that the cluster stores. Requires the role `operator`, as do `exportUsers` and `replaceUsers`. */
+  async users(options: RequestOptions = {}): Promise<UserList> {
+    return this.#perform(LIST_USERS, options);
+  }
+
+  /** Returns the users with the hashes of their tokens. */
+  async exportUsers(options: RequestOptions = {}): Promise<ExportedUsers> {
+    return this.#perform(EXPORT_USERS, options);
+  }
+
+  /** Replaces all users, if they are still at the exported `revision` (otherwise `users-changed`). Idempotent. */
+  async replaceUsers(
+    replacement: UsersReplacement,
+    options: RequestOptions = {},
+  ): Promise<UserList> {
+    return this.#perform(replaceUsersCall(replacement), options);
   }
 
   /** Returns the rebalance in progress. Requires the role `operator`, as do `makePlan` and `cancelPlan`. */

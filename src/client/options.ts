@@ -11,7 +11,7 @@ export interface ClientOptions {
   /** The client certificate (PEM), for endpoints that require one, and its private key. */
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
-  /** The user's bearer token, for nodes that run with `--users`. */
+  /** The user's bearer token, for a cluster that has users. */
   readonly token?: string | undefined;
   /** The timeout of one call, including all attempts and backoff. Default 5,000; with `sites`, 15,000. */
   readonly timeoutMs?: number;

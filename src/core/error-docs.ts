@@ -67,6 +67,14 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
     title: "The membership change was rejected",
     doc: "The detail gives the cause, for example: a bucket needs more members than would remain, no majority would remain, a member declared dead is still connected, the id or address is already in use, or another node responds at the address. `kv plan show` shows the progress of a rebalance.",
   },
+  "users-refused": {
+    title: "The change of users was rejected",
+    doc: "The detail gives the cause. A cluster with users needs a secret, and an operator who can log in. `kv user ls` lists the users.",
+  },
+  "users-changed": {
+    title: "The users have changed since they were read",
+    doc: "Read them again, and repeat the change with the new `revision`. `kv user` does that automatically.",
+  },
   "data-at-stake": {
     title: "Acknowledged writes may be lost",
     doc: "For some keys, the change removes W or more replicas as dead, so writes that only those replicas acknowledged would be lost. The detail names up to eight buckets and how many of the 256 partitions are affected. Restart one of those nodes if you can; otherwise confirm the loss with `--accept-data-loss`. While partitions that lost all their replicas are moving, a new plan is rejected too: wait until the current rebalance has finished.",
@@ -273,11 +281,11 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   unauthenticated: {
     title: "Authentication is required",
-    doc: "With `--users`, this route serves only authenticated users; the detail says what is missing. Send your token as `Authorization: Bearer TOKEN`; `kv` reads it from `--token-file` (`KV_TOKEN_FILE`). Without that header, a client certificate works if the node verifies it and its common name is a user name.",
+    doc: "This route serves only authenticated users; the detail says what is missing. Send your token as `Authorization: Bearer TOKEN`; `kv` reads it from `--token-file` (`KV_TOKEN_FILE`). Without that header, a client certificate works if the node verifies it and its common name is a user name.",
   },
   forbidden: {
     title: "The request is not allowed",
-    doc: "If the detail names your user, the node's `--users` file does not grant the role or bucket that the request needs. A node with `--tls-clients verified` requires a certificate signed by the CA in its `--tls-ca`: pass one with `--cert` and `--key` (`KV_CERT`, `KV_KEY`). A cross-origin browser write needs its origin in `--cors-origins`. If the detail names a host name, add it to `--public-names`, or require authentication. Any other 401 or 403 comes from a node's peer port or from a proxy: use the client port, or check the proxy's rules.",
+    doc: "If the detail names your user, that user lacks the role or bucket that the request needs. A node with `--tls-clients verified` requires a certificate signed by the CA in its `--tls-ca`: pass one with `--cert` and `--key` (`KV_CERT`, `KV_KEY`). A cross-origin browser write needs its origin in `--cors-origins`. If the detail names a host name, add it to `--public-names`, or require authentication. Any other 401 or 403 comes from a node's peer port or from a proxy: use the client port, or check the proxy's rules.",
   },
   "gateway-timeout": {
     title: "No node responded in time",

@@ -32,6 +32,8 @@ export const ERRORS = {
   "request-timeout": { status: 408, outcome: "not-applied", retry: "same-write-id" },
   "member-not-found": { status: 404, outcome: "not-applied", retry: "no" },
   "members-refused": { status: 409, outcome: "not-applied", retry: "no" },
+  "users-refused": { status: 409, outcome: "not-applied", retry: "no" },
+  "users-changed": { status: 409, outcome: "not-applied", retry: "no" },
   "data-at-stake": { status: 409, outcome: "not-applied", retry: "no" },
   "dev-failed": { status: 409, outcome: "not-applied", retry: "no" },
   "profile-in-progress": { status: 409, outcome: "not-applied", retry: "no" },

@@ -47,5 +47,12 @@ export function accessProblems(statuses: readonly ClusterStatus[]): Problem[] {
         advice: `Restart ${node} with ${option}.`,
       }));
   });
-  return [...refusing, ...open];
+  const outdated = reported
+    .filter(({ access }) => access.source === "other-file")
+    .map(({ node }) => ({
+      node,
+      what: `${node} uses a --users file that differs from the cluster's users, so it may accept removed tokens`,
+      advice: `Restart ${node} without --users (KV_USERS).`,
+    }));
+  return [...refusing, ...open, ...outdated];
 }

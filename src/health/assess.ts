@@ -80,7 +80,7 @@ export function assessHealth(
     // The others were queried later, so a newer configuration there is no disagreement.
     ...disagreements(all.filter((one) => one.documentVersion <= (newest?.documentVersion ?? 0))),
     ...disagreement(
-      all.filter((status) => USERS.of(status) !== ""),
+      all.filter((status) => USERS.of(status) !== "" && status.access?.source === undefined),
       USERS,
     ),
     ...mirrors.problems,

@@ -87,6 +87,22 @@ export abstract class BaseNode {
     return this.#parts.cluster.configManager.hasClusterConfig;
   }
 
+  /** Whether it has the newest cluster configuration, and a lease on it. */
+  get canCoordinate(): boolean {
+    return this.hasClusterConfig && this.#parts.cluster.membership.configLease.holds;
+  }
+
+  async configConfirmed(timeoutMs: number): Promise<void> {
+    const { guards } = this.#parts.cluster;
+    const until = this.clock.now() + timeoutMs;
+    await guards.caughtUp("not-applied", until);
+    await guards.awaitLease("not-applied", until);
+  }
+
+  watchConfig(onChange: () => void): void {
+    this.#parts.cluster.configManager.watch(onChange);
+  }
+
   get clockProblem(): string | undefined {
     return this.#parts.cluster.membership.clockGuard.problem;
   }

@@ -181,11 +181,6 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     return { releases, finalAtMs: undefined };
   }
 
-  /** Whether it has the newest cluster configuration, and a lease on it. */
-  get canCoordinate(): boolean {
-    return this.hasClusterConfig && this.#parts.cluster.membership.configLease.holds;
-  }
-
   /** Updates the gauges before a metrics scrape. */
   updateGauges(): void {
     const { metrics } = this.#parts.environment.telemetry;

@@ -59,6 +59,8 @@ import type { ServedNode } from "./served-node.ts";
 import { Directory } from "./store/directory.ts";
 import { salvageDatabase } from "./resync/salvage.ts";
 import { PEER_REPORTS_MS_MAX } from "./resync/resync.ts";
+import { ClusterUsers } from "./io/http/access/cluster-users.ts";
+import { createSeeder, readInitialUsers } from "./io/http/access/initial-users.ts";
 
 // Runs a node as a real process. It opens the disk, the sockets, the certificates and the telemetry, passes them to
 // `Node` or `CoordinatorNode`, and serves the HTTP API. It also stops all of these in order. There are three roles:
@@ -122,6 +124,7 @@ export async function startNode(
   // A coordinator-only node serves under a lease on the cluster configuration. Members track that lease by the node's
   // id, so each run needs an id of its own.
   const config = isCoordinator ? { ...input, id: ephemeralNodeId(input.id, systemRng()) } : input;
+  const initialUsers = await readInitialUsers(config);
   const common = await openResources(config);
   // The node is opened with the worker pool, and the pool needs the node once it starts, so it gets a callback.
   let opened: ServedNode | undefined;
@@ -141,12 +144,15 @@ export async function startNode(
     throw directoryError(config, error);
   });
   opened = node;
+  const log = users === undefined ? telemetry.log : undefined;
+  const clusterUsers = new ClusterUsers(initialUsers, { ...resources, node, log });
+  const seeder = initialUsers && createSeeder(initialUsers, node, telemetry.log);
   telemetry.onScrape(() => showState(node, telemetry));
   if (storage !== undefined) telemetry.onScrape(() => showLevelStats(storage.stats(), telemetry));
   let draining = false;
   const credentials = watchCredentials(config, { ...resources, clock: systemClock });
   const view = liveView(config, {
-    access: () => accessOf(config, resources),
+    access: () => accessOf(config, resources, clusterUsers),
     credentials: credentials.status,
     failingWorkers: () => workers?.failing ?? 0,
     isDamaged: () => storage?.isDamaged === true,
@@ -155,21 +161,25 @@ export async function startNode(
   });
   // The storage may fail while the node waits.
   await Promise.race([startupChecked(node), ended.promise]);
-  const api = await openApi(config, { node, view }, resources).catch(async (error: unknown) => {
-    mirrorLink.close();
-    // Without a clean close, the next start would treat this run as a crash.
-    await node.close();
-    await storage?.close();
-    throw error;
-  });
+  const api = await openApi(config, { clusterUsers, node, view }, resources).catch(
+    async (error: unknown) => {
+      mirrorLink.close();
+      // Without a clean close, the next start would treat this run as a crash.
+      await node.close();
+      await storage?.close();
+      throw error;
+    },
+  );
   // From now on, peers can request this node's status report.
   node.reports.open(() => ownReport(view, traffic.recent, processOf(config, node, resources)));
   for (const watched of [certificates, credentials, users, mirrorLink]) watched?.watch();
   traffic.start();
+  seeder?.start();
   if (storage !== undefined) priority.start();
   telemetry.log.info({ listen: api.address, usersFile: config.users }, "node is ready");
   const stop = async (): Promise<void> => {
     draining = true;
+    seeder?.stop();
     workers?.announceStop();
     telemetry.log.info({}, "node is draining");
     await drainRequests(config, { api, node }, telemetry);
@@ -209,8 +219,15 @@ function stopForStorage(
     .finally(() => fail(directoryError(config, error)));
 }
 
-function accessOf({ tlsClients }: Config, { gate, users }: ProcessResources): AccessView {
-  return { clients: tlsClients, users: users?.mark, refusal: gate?.refusal() };
+function accessOf(
+  { tlsClients }: Config,
+  { gate, users }: ProcessResources,
+  { mark }: ClusterUsers,
+): AccessView {
+  const access = { clients: tlsClients, users: users?.mark ?? mark, refusal: gate?.refusal() };
+  if (mark === undefined) return access;
+  if (users === undefined) return { ...access, source: "cluster" };
+  return { ...access, source: users.mark === mark ? "same-file" : "other-file" };
 }
 
 function asMember(node: ServedNode | undefined): Node {
@@ -231,15 +248,19 @@ export async function runWorker(terminated: AbortSignal): Promise<void> {
   const resources = { ...(await openResources(memberConfig, channel)), dev: NO_DEV };
   const { appliedFiles, diagnostics, telemetry } = resources;
   const { node } = await openCoordinator(config, resources);
+  const clusterUsers = new ClusterUsers(undefined, { ...resources, node, log: undefined });
   let draining = false;
   const view = liveView(config, {
-    access: () => accessOf(config, resources),
+    access: () => accessOf(config, resources, clusterUsers),
     isDamaged: () => false,
     isDraining: () => draining,
     node,
   });
-  const member = { relay, canCoordinate: () => node.canCoordinate };
-  const api = await openApi(config, { node, view }, { ...resources, member });
+  // Only the member has the initial users, so it gets all requests until the cluster has stored them.
+  const knowsUsers = (): boolean =>
+    config.initialUsers === undefined || view.access.users !== undefined;
+  const member = { relay, canCoordinate: () => node.canCoordinate && knowsUsers() };
+  const api = await openApi(config, { clusterUsers, node, view }, { ...resources, member });
   const stopRequested = channel.serve({
     api,
     appliedFiles,
@@ -351,9 +372,18 @@ function warnOfSharedAddresses({ peers }: Config, { log }: SystemTelemetry): voi
 
 async function openApi(
   config: Config,
-  { node, view }: { readonly node: ServedNode; readonly view: NodeView },
+  {
+    clusterUsers,
+    node,
+    view,
+  }: { readonly clusterUsers: ClusterUsers; readonly node: ServedNode; readonly view: NodeView },
   { certificates, dev, diagnostics, member, telemetry, traffic, users, workers }: ProcessResources,
 ): Promise<HttpApi> {
+  if (clusterUsers.mark !== undefined && !clusterUsers.hasSecret)
+    throw new KvError(
+      "secret-required",
+      "the cluster has users, but this node accepts peers without a secret",
+    );
   const clientConnectionsMax = connectionsWithin(config.clientConnectionsMax);
   if (clientConnectionsMax < config.clientConnectionsMax && member === undefined) {
     telemetry.log.warn(
@@ -369,6 +399,7 @@ async function openApi(
       diagnostics,
       telemetry,
       traffic,
+      clusterUsers,
       users,
       member,
       workers,

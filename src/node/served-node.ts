@@ -39,6 +39,12 @@ export interface ServedNode {
   readonly clusterConfig: ClusterConfig;
   /** False until this node has learned from the members which cluster configuration is the newest. */
   readonly hasClusterConfig: boolean;
+  /** Whether it has the newest cluster configuration, and a lease on it. */
+  readonly canCoordinate: boolean;
+  /** Waits for `canCoordinate`. @throws KvError `starting-or-draining` */
+  configConfirmed(timeoutMs: number): Promise<void>;
+  /** Calls `onChange` as soon as a newer configuration is current. */
+  watchConfig(onChange: () => void): void;
   /** Why this node's clock prevents it from coordinating; undefined if it does not. */
   readonly clockProblem: string | undefined;
   /** Why this node considers itself partitioned from the others; undefined if it does not. */

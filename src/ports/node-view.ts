@@ -78,6 +78,11 @@ export interface AccessView {
   readonly clients: string;
   /** A fingerprint that is equal on nodes with the same users; undefined if every client has full access. */
   readonly users: string | undefined;
+  /**
+   * `cluster`: the node uses the cluster's users. `same-file`, `other-file`: it uses `--users` instead, with the same users
+   * or with others. Absent if the cluster has none.
+   */
+  readonly source?: "cluster" | "same-file" | "other-file" | undefined;
   /** Set while the node refuses all clients, because its authentication is weaker than its cluster's. */
   readonly refusal?: string | undefined;
 }

@@ -1,35 +1,19 @@
 import { createHash, randomBytes } from "node:crypto";
-import { readFile } from "node:fs/promises";
 import { InvalidArgumentError, Option, type Command } from "commander";
-import { fileText } from "../../core/encoding/file-text.ts";
-import { variableOf } from "../../core/config/config.ts";
-import { messageOf } from "../../core/errors.ts";
 import { isBucketName, type BucketName } from "../../core/ids.ts";
-import {
-  isUserName,
-  parseUsers,
-  ROLES,
-  usersText,
-  type Role,
-  type User,
-  type Users,
-} from "../../core/access/users.ts";
-import { hasErrno } from "../../node/io/files/has-errno.ts";
-import { changeFile } from "../files/change-file.ts";
+import { userChanges } from "../../core/access/user-changes.ts";
+import { isUserName, ROLES, usersText, type Role, type User } from "../../core/access/users.ts";
 import { CliError, EXIT } from "../exit-code.ts";
-import { fileError } from "../files/file-error.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { Output } from "../output/output.ts";
 import { listOf } from "../settings/table.ts";
+import { FILE_VARIABLE, NODE_VARIABLE, usersFileOf } from "../settings/users-file.ts";
 import type { Shell } from "../shell.ts";
+import { ClusterStore } from "../users/cluster-store.ts";
+import { fileStore, readUsers, type UsersEdit, type UserStore } from "../users/user-store.ts";
 
+const ENABLE_DOC = "confirm that a cluster without users will refuse anonymous clients from now on";
 const TOKEN_BYTES = 32;
-/** The file holds no secrets, and the nodes may run as another user. */
-const MODES = { file: 0o644, isShared: true, folder: 0o755 };
-
-const FILE_VARIABLE = "KV_USERS_FILE";
-/** The variable of `kv serve --users`: a node started from the same shell accepts only these users. */
-const NODE_VARIABLE = variableOf("users");
 
 interface FileFlags {
   readonly users?: string;
@@ -50,36 +34,66 @@ interface SetFlags extends RateFlags {
   readonly role?: Role;
   readonly buckets?: readonly BucketName[];
   readonly allBuckets?: boolean;
+  readonly newToken?: boolean;
 }
 
-export function addUserCommands(program: KvCommand, { env }: Shell): void {
+export function addUserCommands(program: KvCommand, shell: Shell): void {
   const group = program
     .command("user")
     .summary("manage who may send requests to nodes")
     .description(
-      "Manages who may send requests to nodes, in a file that `kv serve --users FILE` reads. Copy the file to " +
-        "every node; a node applies changes within seconds. It holds no secrets, only the hashes of tokens.",
+      "Manages who may send requests to nodes. The cluster stores its users, and a change applies on every node when " +
+        "the command returns. With --users, the commands edit a file for `kv serve --users FILE` instead.",
     )
     .examples(
+      "kv user ls",
       "kv user add shop --role writer --buckets carts --users users.json > shop.token",
-      "kv user ls --users users.json",
       "kv user rm shop --users users.json",
     );
-  addAdd(group, env);
-  addList(group, env);
-  addSet(group, env);
-  addRemove(group, env);
+  for (const add of [addAdd, addList, addSet, addRemove, addImport, addExport]) add(group, shell);
 }
 
-function addAdd(group: KvCommand, env: Shell["env"]): void {
+function storeOf(command: Command, output: Output, { env, signal }: Shell): UserStore {
+  const file = usersFileOf(command, env);
+  if (file === undefined) return new ClusterStore(command, output, signal);
+  // A script's unset variable must not turn the edit of a file into a change of the cluster.
+  if (file !== "") return fileStore(file);
+  throw new CliError(
+    EXIT.usage,
+    "no users file is given",
+    `Name it with --users or ${FILE_VARIABLE}.`,
+  );
+}
+
+function newToken(): { readonly token: string; readonly tokenSha256: string } {
+  const token = randomBytes(TOKEN_BYTES).toString("base64url");
+  return { token, tokenSha256: createHash("sha256").update(token).digest("hex") };
+}
+
+/** Prints the token also if the outcome is unknown, because it may then be the only one that works. */
+async function changeAndPrint(
+  store: UserStore,
+  edit: UsersEdit,
+  token: string | undefined,
+  output: Output,
+): Promise<void> {
+  try {
+    await store.change(edit);
+  } catch (error) {
+    if (token === undefined || !store.mayHaveChanged) throw error;
+    await output.data(`${token}\n`);
+    await output.warn("the change may have been made: keep the printed token, and try it");
+    throw error;
+  }
+  if (token !== undefined) await output.data(`${token}\n`);
+}
+
+function addAdd(group: KvCommand, shell: Shell): void {
   const command = group
     .command("add")
     .argument("<NAME>", "the user", userName)
     .summary("add a user")
-    .description(
-      "Adds a user and prints its token, which is never shown again. To replace a token, add another user, and " +
-        "remove the old one once no client uses its token.",
-    )
+    .description("Adds a user and prints its token, which is never shown again.")
     .addOption(roleOption().makeOptionMandatory())
     .option(
       "--buckets <NAME,…>",
@@ -90,22 +104,31 @@ function addAdd(group: KvCommand, env: Shell["env"]): void {
     .option(
       "--no-token",
       "create no token: the user can only use a certificate whose common name is NAME",
-    );
+    )
+    .option("--enable", ENABLE_DOC);
   addFile(command).examples(
     "kv user add shop --role writer --buckets carts,orders --users users.json > shop.token",
     "kv user add prometheus --role reader --buckets '' --users users.json > prometheus.token   # /metrics alone",
   );
-  command.run((output, name: string, flags: AddFlags) => addUser(name, flags, { output, env }));
+  command.run(async (output, name: string, flags: AddFlags, self: Command) => {
+    await addUser(name, flags, { output, store: storeOf(self, output, shell) });
+    const { env } = shell;
+    if ((flags.users ?? env[FILE_VARIABLE]) === undefined && env[NODE_VARIABLE] !== undefined) {
+      await output.note(
+        `${NODE_VARIABLE} also makes each \`kv serve\` in this shell require authentication; ${FILE_VARIABLE} does not`,
+      );
+    }
+    return EXIT.ok;
+  });
 }
 
 async function addUser(
   name: string,
   { role, buckets: named, token: wanted, ...flags }: AddFlags,
-  { output, env }: { readonly output: Output; readonly env: Shell["env"] },
-): Promise<number> {
+  { output, store }: { readonly output: Output; readonly store: UserStore },
+): Promise<void> {
   checkBuckets(role, named);
-  const token = wanted ? randomBytes(TOKEN_BYTES).toString("base64url") : undefined;
-  const tokenSha256 = token && createHash("sha256").update(token).digest("hex");
+  const { token, tokenSha256 } = wanted ? newToken() : {};
   const user: User = {
     name,
     role,
@@ -113,37 +136,22 @@ async function addUser(
     tokenSha256,
     requestsPerSecond: rateOf(flags),
   };
-  const file = fileOf(flags, env);
-  await changeUsers(file, (users) => {
-    if (!users.has(name)) return new Map([...users, [name, user]]);
-    throw new CliError(EXIT.conflict, `there is already a user '${name}' in ${file}`);
-  });
-  if (token !== undefined) await output.data(`${token}\n`);
+  const edit: UsersEdit = (users, isRetry) => {
+    const added = new Map(users).set(name, user);
+    if (!users.has(name) || (isRetry && userChanges(users, added).length === 0)) return added;
+    throw new CliError(EXIT.conflict, `there is already a user '${name}' in ${store.name}`);
+  };
+  await changeAndPrint(store, edit, token, output);
   await output.note(
-    `'${name}' is ${role === "operator" ? "an" : "a"} ${role} in ${file}; copy the file to every node`,
+    `'${name}' is ${role === "operator" ? "an" : "a"} ${role} in ${store.name}${store.nextStep}`,
   );
-  if (flags.users === undefined && env[FILE_VARIABLE] === undefined) {
-    await output.note(
-      `${NODE_VARIABLE} also makes each \`kv serve\` in this shell require authentication; ${FILE_VARIABLE} does not`,
-    );
-  }
-  return EXIT.ok;
 }
 
-function addList(group: KvCommand, env: Shell["env"]): void {
+function addList(group: KvCommand, shell: Shell): void {
   const command = group.command("ls").summary("list the users").description("Lists the users.");
   addFile(command).examples("kv user ls --users users.json");
-  command.run(async (output, flags: FileFlags) => {
-    const users = await readUsers(fileOf(flags, env));
-    const list = [...users.values()].map(
-      ({ name, role, buckets: bound, tokenSha256, requestsPerSecond }) => ({
-        name,
-        role,
-        buckets: bound === undefined ? null : [...bound],
-        proof: tokenSha256 === undefined ? "certificate" : "token",
-        ...(requestsPerSecond !== undefined && { requestsPerSecond }),
-      }),
-    );
+  command.run(async (output, _flags: FileFlags, self: Command) => {
+    const list = await storeOf(self, output, shell).list();
     await output.list({ users: list }, list, () => {
       const hasLimits = list.some((one) => one.requestsPerSecond !== undefined);
       const rows = list.map((one) => [
@@ -162,40 +170,47 @@ function addList(group: KvCommand, env: Shell["env"]): void {
   });
 }
 
-function addSet(group: KvCommand, env: Shell["env"]): void {
+function addSet(group: KvCommand, shell: Shell): void {
   const command = group
     .command("set")
     .argument("<NAME>", "the user")
-    .summary("change a user's role, buckets or rate limit")
+    .summary("change a user's role, buckets, rate limit or token")
     .description(
-      "Changes the given properties of a user. Its token stays the same. The role operator clears its list of buckets.",
+      "Changes the given properties of a user. The role operator clears its list of buckets.",
     )
     .addOption(roleOption())
     .option("--buckets <NAME,…>", "replace the list of buckets that it may use", buckets)
     .addOption(
       new Option("--all-buckets", "allow every bucket, including later ones").conflicts("buckets"),
     )
-    .addOption(rateOption());
+    .addOption(rateOption())
+    .option("--new-token", "print a new token, and revoke the previous one");
   addFile(command).examples(
     "kv user set shop --buckets carts,orders --users users.json",
     "kv user set east --all-buckets --users users.json",
     "kv user set shop --requests-per-second 500 --users users.json",
     "kv user set shop --requests-per-second none --users users.json",
   );
-  command.run(async (output, name: string, flags: SetFlags) => {
+  command.run(async (output, name: string, flags: SetFlags, self: Command) => {
     if (
-      (flags.role ?? flags.buckets ?? flags.allBuckets ?? flags.requestsPerSecond) === undefined
+      (flags.role ??
+        flags.buckets ??
+        flags.allBuckets ??
+        flags.requestsPerSecond ??
+        flags.newToken) === undefined
     ) {
-      const advice = "Add --role, --buckets, --all-buckets or --requests-per-second.";
+      const advice = "Add --role, --buckets, --all-buckets, --requests-per-second or --new-token.";
       throw new CliError(EXIT.usage, "nothing to change", advice);
     }
-    const file = fileOf(flags, env);
-    await changeUsers(file, (users) => {
+    const store = storeOf(self, output, shell);
+    const { token, ...hash } = flags.newToken === true ? newToken() : { token: undefined };
+    const edit: UsersEdit = (users) => {
       const user = users.get(name);
-      if (user === undefined) throw noSuchUser(name, file);
-      return new Map(users).set(name, changedUser(user, flags));
-    });
-    await output.note(`changed '${name}' in ${file}; copy the file to every node`);
+      if (user === undefined) throw noSuchUser(name, store);
+      return new Map(users).set(name, { ...changedUser(user, flags), ...hash });
+    };
+    await changeAndPrint(store, edit, token, output);
+    await output.note(`changed '${name}' in ${store.name}${store.nextStep}`);
     return EXIT.ok;
   });
 }
@@ -220,28 +235,73 @@ function checkBuckets(role: Role, named: readonly BucketName[] | undefined): voi
   );
 }
 
-function addRemove(group: KvCommand, env: Shell["env"]): void {
+function addRemove(group: KvCommand, shell: Shell): void {
   const command = group
     .command("rm")
     .argument("<NAME>", "the user")
     .summary("remove a user")
     .description(
-      "Removes a user. A node rejects the user's requests as soon as it has read the new file.",
+      "Removes a user. Exit code 9: it was removed from the cluster, but the named nodes use a users file instead.",
     );
   addFile(command).examples("kv user rm shop --users users.json");
-  command.run(async (output, name: string, flags: FileFlags) => {
-    const file = fileOf(flags, env);
-    await changeUsers(file, (users) => {
-      if (users.has(name)) return new Map([...users].filter(([other]) => other !== name));
-      throw noSuchUser(name, file);
+  command.run(async (output, name: string, _flags: FileFlags, self: Command) => {
+    const store = storeOf(self, output, shell);
+    const ignoring = await store.change((users, isRetry) => {
+      if (!users.has(name) && !isRetry) throw noSuchUser(name, store);
+      return new Map([...users].filter(([other]) => other !== name));
     });
-    await output.note(`removed '${name}' from ${file}; copy the file to every node`);
+    await output.note(`removed '${name}' from ${store.name}${store.nextStep}`);
+    return ignoring.length === 0 ? EXIT.ok : EXIT.checkFailed;
+  });
+}
+
+function addImport(group: KvCommand, { signal }: Shell): void {
+  const command = group
+    .command("import")
+    .argument("<FILE>", "a users file, or the output of `kv user export`")
+    .summary("store a file's users in the cluster")
+    .description("Makes the users in the file the cluster's users. Their tokens stay valid.")
+    .option("--replace", "discard the users that the cluster already stores")
+    .option("--enable", ENABLE_DOC)
+    .examples("kv user import users.json");
+  command.run(
+    async (output, file: string, flags: { readonly replace?: boolean }, self: Command) => {
+      const imported = await readUsers(file);
+      const edit: UsersEdit = (users) => {
+        const differing = userChanges(users, imported).map(({ user }) => user);
+        if (users.size === 0 || differing.length === 0 || flags.replace === true) return imported;
+        throw new CliError(
+          EXIT.conflict,
+          `the cluster already has users, and these differ from ${file}: ${differing.join(", ")}`,
+          "Add --replace to keep only the file's users. An old file brings back removed tokens.",
+        );
+      };
+      const store = new ClusterStore(self, output, signal);
+      await store.replace(edit, await store.read());
+      await output.note(`the cluster stores the users of ${file}`);
+      return EXIT.ok;
+    },
+  );
+}
+
+function addExport(group: KvCommand, { signal }: Shell): void {
+  const command = group
+    .command("export")
+    .summary("print the cluster's users as a users file")
+    .description(
+      "Prints the cluster's users with the hashes of their tokens. Backups and mirrors do not include them.",
+    )
+    .examples("kv user export > users.json");
+  command.run(async (output, _flags: unknown, self: Command) => {
+    const { users } = await new ClusterStore(self, output, signal).read();
+    if (users.size === 0) throw new CliError(EXIT.notFound, "the cluster stores no users");
+    await output.data(usersText(users));
     return EXIT.ok;
   });
 }
 
-function noSuchUser(name: string, file: string): CliError {
-  return new CliError(EXIT.notFound, `there is no user '${name}' in ${file}`);
+function noSuchUser(name: string, store: UserStore): CliError {
+  return new CliError(EXIT.notFound, `there is no user '${name}' in ${store.name}`);
 }
 
 function roleOption(): Option {
@@ -267,32 +327,8 @@ function rateOf({ requestsPerSecond }: RateFlags): number | undefined {
 function addFile(command: Command & KvCommand): KvCommand {
   return command.option(
     "--users <FILE>",
-    `the users file, or ${FILE_VARIABLE}; ${NODE_VARIABLE} also works, but \`kv serve\` reads it too`,
+    `a users file to use instead of the cluster, or ${FILE_VARIABLE}; ${NODE_VARIABLE} also works, but \`kv serve\` reads it too`,
   );
-}
-
-function fileOf({ users }: FileFlags, env: Shell["env"]): string {
-  const file = users ?? env[FILE_VARIABLE] ?? env[NODE_VARIABLE] ?? "";
-  if (file !== "") return file;
-  throw new CliError(
-    EXIT.usage,
-    "no users file is given",
-    `Name it with --users or ${FILE_VARIABLE}.`,
-  );
-}
-
-function changeUsers(file: string, change: (users: Users) => Users): Promise<void> {
-  return changeFile(file, async () => usersText(change(await readUsers(file, true))), MODES);
-}
-
-async function readUsers(file: string, mayBeMissing = false): Promise<Users> {
-  try {
-    return parseUsers(fileText(await readFile(file)));
-  } catch (error) {
-    if (mayBeMissing && hasErrno(error, "ENOENT")) return new Map();
-    if (error instanceof Error && "syscall" in error) throw fileError("read", file, error);
-    throw new CliError(EXIT.usage, `${file}: ${messageOf(error)}`);
-  }
 }
 
 function userName(text: string): string {

@@ -148,6 +148,7 @@ const OWN: readonly OptionName[] = [
   "tlsClients",
   "tlsOptional",
   "users",
+  "initialUsers",
   "pidFile",
 ];
 

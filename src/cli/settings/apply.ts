@@ -3,6 +3,7 @@ import type { GlobalFlags } from "./global-flags.ts";
 import { effectiveSettings, type Effective, type Env, type Profile } from "./effective.ts";
 import { chosenProfile } from "./profile-file.ts";
 import { SETTING_NAMES, type SettingName } from "./table.ts";
+import { usersFileOf } from "./users-file.ts";
 
 /** Top-level commands that load no profile: they contact no node, or are needed to repair the profiles file. */
 const WITHOUT_PROFILE = new Set([
@@ -12,7 +13,6 @@ const WITHOUT_PROFILE = new Set([
   "dev",
   "version",
   "profile",
-  "user",
   "check",
   "completion",
 ]);
@@ -20,7 +20,8 @@ const WITHOUT_PROFILE = new Set([
 /** Sets every option that the command line leaves open to the value of its variable or of the profile. */
 export async function applySettings(command: Command, env: Env): Promise<void> {
   const chain = chainOf(command);
-  const needsProfile = !WITHOUT_PROFILE.has(chain.at(-2)?.name() ?? "");
+  const needsProfile =
+    !WITHOUT_PROFILE.has(chain.at(-2)?.name() ?? "") && usersFileOf(command, env) === undefined;
   const profile = needsProfile ? await profileFor(command, env) : undefined;
   const flags = explicitFlags(command);
   for (const { name, value, origin } of effectiveSettings({ flags, env, profile })) {

@@ -3,6 +3,8 @@ import { CliError, EXIT } from "../exit-code.ts";
 import type { GlobalFlags } from "./global-flags.ts";
 import { chainOf } from "./apply.ts";
 import { listOf } from "./table.ts";
+import type { Env } from "./effective.ts";
+import { usersFileOf } from "./users-file.ts";
 
 /** Flags for reaching a node and authenticating to it. */
 const CONNECTION = ["endpoints", "ca", "cert", "key", "tokenFile", "profile"];
@@ -10,7 +12,7 @@ const CONNECTION = ["endpoints", "ca", "cert", "key", "tokenFile", "profile"];
 const FOR_TLS = ["ca", "cert", "key"];
 /** A user who passes these to `kv serve` would wrongly believe that the node encrypts or authenticates. */
 const FOR_SAFETY = [...FOR_TLS, "tokenFile"];
-const WITHOUT_NODES = new Set(["serve", "dev", "version", "user", "check", "completion"]);
+const WITHOUT_NODES = new Set(["serve", "dev", "version", "check", "completion"]);
 const OF_FILES = ["backup ls", "backup verify", "test report"];
 
 /**
@@ -18,12 +20,13 @@ const OF_FILES = ["backup ls", "backup verify", "test report"];
  * @returns undefined when each has an effect
  * @throws CliError for `kv serve`: the node would run without the safety that they seem to give it
  */
-export function ineffectiveFlags(command: Command): string | undefined {
+export function ineffectiveFlags(command: Command, env: Env): string | undefined {
   const names = chainOf(command).map((one) => one.name());
   const [name = "", group = ""] = names;
   const path = names.toReversed().slice(1).join(" ");
   const typed = (flags: readonly string[]): string => typedFlags(command, flags);
-  if (names.some((one) => WITHOUT_NODES.has(one)) || OF_FILES.includes(path)) {
+  const isOfFile = OF_FILES.includes(path) || usersFileOf(command, env) !== undefined;
+  if (names.some((one) => WITHOUT_NODES.has(one)) || isOfFile) {
     const ineffective = typed(CONNECTION);
     if (ineffective === "") return undefined;
     const isMistaken = name === "serve" && typed(FOR_SAFETY) !== "";

@@ -95,6 +95,11 @@ interface AccessStatus {
   readonly clients: string;
   /** A fingerprint that is equal on nodes with the same users; null: no users, so every client has full access. */
   readonly users: string | null;
+  /**
+   * `cluster`: the node uses the cluster's users. `same-file`, `other-file`: it uses `--users` instead, with the same users
+   * or with others. Absent if the cluster has none.
+   */
+  readonly source?: string;
   /** Why the node refuses all clients: its authentication is weaker than its cluster's. */
   readonly refusal?: string;
 }

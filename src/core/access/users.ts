@@ -4,7 +4,7 @@ import { parseFileJson, withoutExcerpt } from "../encoding/file-json.ts";
 import { Mac } from "../encoding/hash.ts";
 import { isBucketName, type BucketName, type Key } from "../ids.ts";
 
-// The users file of `--users`: its format, and the rules for what each role may do. Authentication is in
+// Users, from the cluster configuration or a file: their format, and the rules for what each role may do. Authentication is in
 // `node/io/http/access`.
 
 /** What a user may do. Each role includes those before it. */
@@ -100,6 +100,11 @@ export function parseUsers(text: string): Users {
   const { users, ...others } = fieldsOf(jsonOf(text), "the file");
   if (users === undefined || Object.keys(others).length > 0)
     throw invalid('the file must have the form {"users": {…}}');
+  return parseUsersJson(users);
+}
+
+/** The inverse of {@link usersJson}. @throws KvError `option-invalid` */
+export function parseUsersJson(users: unknown): Users {
   const parsed = new Map(
     Object.entries(fieldsOf(users, "users")).map(([name, about]) => [name, userOf(name, about)]),
   );
@@ -116,6 +121,11 @@ export function parseUsers(text: string): Users {
 
 /** The content of a users file: the inverse of {@link parseUsers}. */
 export function usersText(users: Users): string {
+  return `${JSON.stringify({ users: usersJson(users) }, undefined, 2)}\n`;
+}
+
+/** The users by name, with the hashes of their tokens. */
+export function usersJson(users: Users): object {
   const written = [...users.values()].map(
     ({ name, role, buckets, tokenSha256, requestsPerSecond }) => [
       name,
@@ -127,7 +137,24 @@ export function usersText(users: Users): string {
       },
     ],
   );
-  return `${JSON.stringify({ users: Object.fromEntries(written) }, undefined, 2)}\n`;
+  return Object.fromEntries(written);
+}
+
+/** A user as listings show it: without the hash of its token. */
+export interface ListedUser extends Pick<User, "name" | "role" | "requestsPerSecond"> {
+  /** null: all. */
+  readonly buckets: readonly string[] | null;
+  readonly proof: "certificate" | "token";
+}
+
+export function listedUsers(users: Users): ListedUser[] {
+  return [...users.values()].map(({ name, role, buckets, tokenSha256, requestsPerSecond }) => ({
+    name,
+    role,
+    buckets: buckets === undefined ? null : [...buckets],
+    proof: tokenSha256 === undefined ? "certificate" : "token",
+    ...(requestsPerSecond !== undefined && { requestsPerSecond }),
+  }));
 }
 
 /**

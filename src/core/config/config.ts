@@ -101,6 +101,7 @@ export const OPTIONS = {
     placeholder: "none|clients|all",
   }),
   users: file(),
+  initialUsers: file(),
   allowAnonymous: option<boolean>({ default: false, parse: flag, placeholder: "true|false" }),
   mirrorTokens: file(),
   mirrorCa: file(),

@@ -153,10 +153,17 @@ const REQUIRED_PAIRS = [
   ["mirrorClientCa", "tlsCert"],
 ] as const;
 
+const USERS_OPTIONS = ["users", "initialUsers"] as const;
+
 function checkPairs(config: Config): void {
   // Left in place, it would open the node on the day that --users is forgotten.
-  if (config.allowAnonymous && config.users !== undefined)
-    throw new KvError("option-invalid", "--allow-anonymous contradicts --users; remove one");
+  for (const name of USERS_OPTIONS) {
+    if (config.allowAnonymous && config[name] !== undefined)
+      throw new KvError(
+        "option-invalid",
+        `--allow-anonymous contradicts ${flagOf(name)}; remove one`,
+      );
+  }
   for (const [lower, upper] of ORDERED_PAIRS) {
     if (config[lower] > config[upper]) {
       throw new KvError(
@@ -222,7 +229,7 @@ function checkPeerPort(config: Config, layers: readonly Layer[]): void {
   const hasSecret = config.secret !== undefined || config.secretFile !== undefined;
   // `--secret-former none` means "also admit peers without a secret", for a cluster that introduces one.
   if (hasSecret && config.secretFormer !== NO_SECRET) return;
-  const { peerListen, tlsClients, users } = config;
+  const { peerListen, tlsClients } = config;
   const port = `${flagOf("peerListen")} ${addressText(peerListen)}`;
   if (!isLoopback(peerListen)) {
     const why = hasSecret ? `${flagOf("secretFormer")} ${NO_SECRET} is set` : "no secret is set";
@@ -232,7 +239,8 @@ function checkPeerPort(config: Config, layers: readonly Layer[]): void {
   const asGiven = (name: OptionName): string =>
     layerWith(layers, name)?.displayName(name) ?? flagOf(name);
   const guards: string[] = [];
-  if (users !== undefined) guards.push(`${asGiven("users")} (${users})`);
+  for (const name of USERS_OPTIONS)
+    if (config[name] !== undefined) guards.push(`${asGiven(name)} (${config[name]})`);
   if (tlsClients === "verified") guards.push(`${asGiven("tlsClients")} (verified)`);
   if (guards.length === 0) return;
   throw new KvError(

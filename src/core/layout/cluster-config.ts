@@ -6,6 +6,7 @@ import type { BucketName, NodeId } from "../ids.ts";
 import { FIRST_EPOCH_NUMBER, Layout } from "./layout.ts";
 import type { Bucket } from "./replica-set.ts";
 import type { MirrorConfig } from "../mirror/mirror.ts";
+import type { StoredUsers } from "../access/stored-users.ts";
 
 /** Records an irreversible step: the cluster no longer accepts any release before this one. */
 export interface Finalisation {
@@ -45,6 +46,8 @@ export interface ClusterConfig extends BucketNames, MirrorConfig {
   readonly removedDirectories?: ReadonlySet<string> | undefined;
   /** The rate limit for transfers, in bytes per second and member; undefined: each member uses its own option. */
   readonly transferLimit?: number | undefined;
+  /** undefined: the cluster never had users. No change leads back to that. */
+  readonly access?: StoredUsers | undefined;
 }
 
 /** The initial configuration. Every node derives the same one from the same static peer list. */

@@ -45,6 +45,9 @@ import {
   voterChangeJson,
   type VoterChange,
 } from "./voters.ts";
+import { parseStoredUsers, storedUsersJson, type UsersChange } from "../access/stored-users.ts";
+import { userChanges } from "../access/user-changes.ts";
+import { KvError } from "../errors.ts";
 
 // Every kind of change to the cluster configuration: `changedConfig` applies one, and `changeJson` and `parseChange`
 // carry one between nodes. The rules of each kind are in a file of their own. The kinds are names on the wire:
@@ -60,6 +63,7 @@ import {
 //     settle                     records that every member knows of `voters`, so a majority may proceed alone
 //     finalise                   ends an upgrade, which enables the new release's features
 //     transfer-limit             limits the bandwidth of data transfers
+//     users                      replaces the users
 //
 // `voters` are the members whose majority decides a change, by Paxos. A configuration without them is from before
 // majority voting: every member must store each change. It supports only the simple membership changes of
@@ -77,7 +81,8 @@ export type ConfigChange =
   | VotedChange
   | MirrorChange
   | MirrorsChange
-  | TransferLimitChange;
+  | TransferLimitChange
+  | UsersChange;
 
 /**
  * The configuration after the change, with the next version number; the same object if nothing changes. Changes are
@@ -130,6 +135,8 @@ function changedByKind(
       return withUnrecordedTransitions(config, finalised(config, change));
     case "transfer-limit":
       return withTransferLimit(config, change);
+    case "users":
+      return withUsers(config, change);
     case "mirror":
       return changedMirror(config, change);
     case "put":
@@ -181,6 +188,18 @@ function withTransferLimit(config: ClusterConfig, change: TransferLimitChange): 
   return { ...config, version: config.version + 1, transferLimit };
 }
 
+/** Refused until the upgrade is finalised: an earlier release would drop the users, and serve everybody. */
+function withUsers(config: ClusterConfig, { revision, users }: UsersChange): ClusterConfig {
+  if (!isFinal(config, FEATURES.users.since))
+    throw notFinal("the cluster can store users", "users");
+  const { access } = config;
+  if (access !== undefined && userChanges(access.users, users).length === 0) return config;
+  const current = access?.revision ?? 0;
+  if (revision !== current)
+    throw new KvError("users-changed", `the users are at revision ${current}, not ${revision}`);
+  return { ...config, version: config.version + 1, access: { revision: revision + 1, users } };
+}
+
 /**
  * Until 0.9.0 is final, no transition holds a lower W back while nodes still use the lower R.
  * @returns the change that must then precede this one
@@ -225,6 +244,7 @@ export function changeJson(change: ConfigChange): unknown {
     return { kind, name, given: propertiesJson(properties), expect, ...(stamp && { stamp }) };
   }
   if (change.kind === "add-member") return { ...change, member: memberJson(change.member) };
+  if (change.kind === "users") return { kind: change.kind, ...storedUsersJson(change) };
   if (change.kind === "plan") return planJson(change);
   if (change.kind === "introduce") return voterChangeJson(change);
   return change;
@@ -251,6 +271,8 @@ export function parseChange(json: unknown): ConfigChange | undefined {
       return parseAdvanceChange(fields);
     case "transfer-limit":
       return transferLimitChange(fields["bytesPerSecond"]);
+    case "users":
+      return { kind, ...parseStoredUsers(json) };
     case "mirror":
     case "mirrors":
       // Not validated. Only nodes create these changes, never a client.

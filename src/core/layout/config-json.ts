@@ -16,6 +16,7 @@ import { parseSizes } from "./quorum-resize.ts";
 import { parseDirectoryIds, parseVoters } from "./voters.ts";
 import type { Mirror } from "../mirror/mirror.ts";
 import type { QuorumTransition } from "../buckets/quorum-transition.ts";
+import { parseStoredUsers, storedUsersJson } from "../access/stored-users.ts";
 
 // Converts the cluster configuration to and from the JSON that nodes store and exchange. Earlier releases read the same
 // JSON during an upgrade, so field names never change, and a newer field is omitted until it is used.
@@ -49,6 +50,8 @@ interface ClusterConfigJson {
   /** The rate limit for copying partitions, in bytes per second and member. */
   readonly transferLimit?: number;
   readonly mirrors?: Readonly<Record<string, Mirror>>;
+  /** The users, with the hashes of their tokens. */
+  readonly access?: object;
 }
 
 export function clusterConfigJson({
@@ -64,6 +67,7 @@ export function clusterConfigJson({
   removedDirectories = new Set(),
   transferLimit,
   mirrors,
+  access,
 }: ClusterConfig): ClusterConfigJson {
   // Buckets with equal properties share one object, so its identity serves as the key.
   const jsonOf = memoised(bucketJson, (bucket: Bucket) => bucket);
@@ -81,6 +85,7 @@ export function clusterConfigJson({
     ...(removedDirectories.size > 0 && { gone: [...removedDirectories] }),
     ...(transferLimit !== undefined && { transferLimit }),
     ...(mirrors && { mirrors: Object.fromEntries(mirrors) }),
+    ...(access && { access: storedUsersJson(access) }),
   };
 }
 
@@ -155,6 +160,7 @@ export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig 
     removed: new Set(removed.map((name: unknown) => parseBucketName(String(name)))),
     ...(removedSegments.size > 0 && { removedSegments }),
     ...(mirrors.size > 0 && { mirrors }),
+    ...(fields.has("access") && { access: parseStoredUsers(fields.get("access")) }),
     ...laterFields,
   };
 }
@@ -167,7 +173,7 @@ function parseByBucket<T>(json: unknown, parse: (value: unknown) => T): Readonly
 }
 
 /**
- * Parses the optional fields that later releases added, except `removedSegments` and `mirrors`, which the caller reads.
+ * Parses the optional fields that later releases added, except those that the caller reads.
  * @returns undefined if one of them, other than `votedSince`, is invalid
  */
 function parseLaterFields(

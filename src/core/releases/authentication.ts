@@ -1,5 +1,5 @@
 /** How a node authenticates its clients, the weakest first. Without users, a certificate allows everything. */
-export const AUTHENTICATIONS = ["none", "certificates", "users"] as const;
+export const AUTHENTICATIONS = ["none", "certificates", "users", "cluster-users"] as const;
 
 export type Authentication = (typeof AUTHENTICATIONS)[number];
 

@@ -132,6 +132,8 @@ export const FEATURES = {
   transactions: { since: "0.8.0", sent: "final" },
   /** Peers remember that a node ran with `--accept-data-loss`: `node/resync/consent.ts`. */
   "single-consent": { since: "0.9.0", sent: "known" },
+  /** The cluster configuration may hold users: `access/stored-users.ts`. */
+  users: { since: "0.9.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },
   /** Coordinator-only nodes: `messages/coordinator-heartbeat.ts`. */

@@ -77,7 +77,8 @@ export async function startCluster(options: ClusterOptions): Promise<Cluster> {
     }
     await Promise.all(members.map((node) => node.waitReady()));
     // With users, the status needs a token.
-    if (options.nodeOptions?.users === undefined) await Promise.all(members.map(waitConnected));
+    const { initialUsers, users } = options.nodeOptions ?? {};
+    if ((users ?? initialUsers) === undefined) await Promise.all(members.map(waitConnected));
   };
   const stop = async (): Promise<void> => {
     await Promise.all(nodes.map((node) => node.stop()));

@@ -12,7 +12,7 @@ import { certificateRejection, type Certificates } from "../certificates.ts";
 import { listen } from "../listen.ts";
 import { AuditLog } from "./access/audit-log.ts";
 import { accessRefusal } from "./response/node-report.ts";
-import { anonymousAccess, UserAccess, type RequestAccess } from "./access/request-access.ts";
+import { UserAccess, type UserAccessModules } from "./access/request-access.ts";
 import { ClientBytes } from "./request/client-bytes.ts";
 import { Cors } from "./access/cors.ts";
 import type { Console } from "./console/console.ts";
@@ -22,7 +22,7 @@ import type { HttpResponder } from "./response/http-responder.ts";
 import { Exchange } from "./exchange.ts";
 import { Handshakes } from "./handshakes.ts";
 import { HttpDates } from "./response/http-dates.ts";
-import type { KnownUsers } from "./access/known-users.ts";
+import type { Authenticator } from "./access/user-index.ts";
 import { OriginGuard } from "./access/origin-guard.ts";
 import { requestIdOf } from "./request/parameters.ts";
 import type { Route, RouteModules } from "./routes/route.ts";
@@ -36,6 +36,7 @@ import { createClientListener, type Workers } from "./client-listener.ts";
 import { openRelayServer, RelayClient, type RelayAddress } from "./relay.ts";
 import { RELAYED_CLIENTS } from "./request/relayed-client.ts";
 import type { Clock } from "../../../ports/clock.ts";
+import { ANYBODY } from "../../../core/access/users.ts";
 
 const HEADER_BYTES_MAX = 16 * 1024;
 /** How often node:http checks for request timeouts. */
@@ -73,8 +74,8 @@ interface HttpApiModules extends Omit<RouteModules, "dates" | "requestTimeoutMax
   readonly console?: Pick<Console, "routeOf"> | undefined;
   /** Undefined: HTTP without TLS. */
   readonly certificates?: Certificates | undefined;
-  /** Undefined if authentication is off. */
-  readonly users?: Pick<KnownUsers, "isCurrent" | "userOf"> | undefined;
+  /** The users of `--users`, which replace the cluster's. */
+  readonly users?: Authenticator | undefined;
   /** For the simulated test cluster: the caller listens on the address, and passes each connection to `adopt`. */
   readonly isAdopting?: boolean;
   /** Set in a worker, which gets its connections from its member, and relays some requests to it. */
@@ -110,8 +111,7 @@ export class HttpApi {
   readonly #handshakes: Handshakes | undefined;
   readonly clientBytes: ClientBytes;
   readonly #audit: AuditLog;
-  readonly #rates: UserRates;
-  readonly #anonymous: RequestAccess;
+  readonly #accessModules: UserAccessModules;
   readonly #cors: Cors;
   /** The earliest time at which a request may have been sent. A write that waited in a paused process may be stale. */
   readonly #sendTimes: SendTimes;
@@ -136,14 +136,18 @@ export class HttpApi {
     };
     this.clientBytes = new ClientBytes(options, modules);
     this.#audit = new AuditLog(modules.telemetry.log);
-    this.#rates = new UserRates(modules.telemetry);
-    this.#anonymous = anonymousAccess(() => accessRefusal(modules.view));
+    this.#accessModules = {
+      users: modules.users ?? modules.clusterUsers,
+      refusal: () => accessRefusal(modules.view),
+      audit: this.#audit,
+      rates: new UserRates(modules.telemetry),
+    };
     this.#cors = new Cors(options);
     this.#sendTimes = new SendTimes(modules.clock);
     const { certificates, users, view } = modules;
     this.#originGuard = new OriginGuard(options, {
       cors: this.#cors,
-      hasUsers: users !== undefined,
+      hasUsers: () => (users ?? modules.clusterUsers?.mark) !== undefined,
       acceptsPlaintext: certificates === undefined || this.#allowPlaintext,
       isMember: (host) =>
         view.clusterConfig.layout.members.some(({ address }) => address.host === host),
@@ -258,7 +262,6 @@ export class HttpApi {
   /** The steps of every request. @throws KvError at the first check that fails */
   #handle(exchange: Exchange): Promise<void> | void {
     const { request } = exchange;
-    const { method = "" } = request;
     const url = originForm(request.url ?? "");
     request.url = url;
     // Marks the request as complete, which saves the stream events of draining an empty body.
@@ -278,6 +281,21 @@ export class HttpApi {
     if (tracer?.samples(exchange.traceparent) === true && isTraced(route))
       exchange.trace(tracer, route.path);
 
+    const { clusterUsers, users } = this.#modules;
+    const wait =
+      route.isOpen === true || users !== undefined ? undefined : clusterUsers?.confirmed(request);
+    if (wait === undefined) return this.#handleRoute(exchange, route, rejection);
+    return wait.then(() => this.#handleRoute(exchange, route, rejection));
+  }
+
+  #handleRoute(
+    exchange: Exchange,
+    route: Route,
+    rejection: string | undefined,
+  ): Promise<void> | void {
+    const { request } = exchange;
+    const { method = "" } = request;
+    const relay = this.#relayToMember;
     // 2. Identify the user. The route checks what the user may do, because only it knows the bucket.
     // An open route, such as a health probe, needs neither a user nor a certificate.
     if (route.isOpen !== true) this.#authenticate(exchange, route.path, rejection);
@@ -298,7 +316,9 @@ export class HttpApi {
 
     // 4. The route parses the rest, runs the operation and responds.
     const isUndecided =
-      exchange.access === this.#anonymous && this.#modules.view.state === "starting";
+      route.isOpen !== true &&
+      exchange.access.user === ANYBODY &&
+      this.#modules.view.state === "starting";
     if (isUndecided && mayAwaitConfig(route, request, this.#modules.view))
       return this.#handleOnceStarted(exchange, route);
     return route.handle(exchange, this.#modules);
@@ -312,6 +332,7 @@ export class HttpApi {
     const timeoutMs =
       Number(/[?&]timeout=(\d+)/.exec(exchange.request.url ?? "")?.[1]) || undefined;
     await this.#modules.operations.caughtUp("not-applied", timeoutMs);
+    await this.#modules.clusterUsers?.confirmed(exchange.request);
     exchange.access.recheck();
     return route.handle(exchange, this.#modules);
   }
@@ -357,23 +378,16 @@ export class HttpApi {
       this.#audit.denied({ request, requestId, route }, error);
       throw error;
     }
-    const { users } = this.#modules;
-    if (users === undefined) {
-      exchange.access = this.#anonymous;
-      return exchange.access.recheck();
-    }
-    exchange.access = new UserAccess(
-      { request, requestId, route },
-      { users, audit: this.#audit, rates: this.#rates },
-    );
-    exchange.user = exchange.access.user.name;
+    exchange.access = new UserAccess({ request, requestId, route }, this.#accessModules);
+    const { user } = exchange.access;
+    if (user !== ANYBODY) exchange.user = user.name;
   }
 
   #checkOrigin({ access, request, requestId }: Exchange, route: string): void {
     try {
       this.#originGuard.check(request);
     } catch (error) {
-      const user = this.#modules.users === undefined ? undefined : access.user;
+      const user = access.user === ANYBODY ? undefined : access.user;
       if (error instanceof KvError) this.#audit.denied({ request, requestId, route }, error, user);
       throw error;
     }

@@ -25,6 +25,8 @@ const EXPECTED: Readonly<Record<ErrorCode, number>> = {
   "too-many-buckets": 4,
   "members-missing": 5,
   "members-refused": 4,
+  "users-refused": 4,
+  "users-changed": 4,
   "data-at-stake": 4,
   "dev-failed": 4,
   "profile-in-progress": 4,

@@ -62,6 +62,7 @@ const SAMPLES: Partial<Record<OptionName, Sample>> = {
   mirrorTokens: { good: "/etc/quorate/mirror-tokens.json", bad: "" },
   mirrorCa: { good: "/etc/west-ca.crt", bad: "" },
   mirrorClientCa: { good: "/etc/west-ca.crt", bad: "" },
+  initialUsers: { good: "/etc/initial-users.json", bad: "" },
   allowAnonymous: { good: "true", bad: "yes" },
   mirrorProxy: { good: "env", bad: "on" },
   console: { good: "off", bad: "false" },

@@ -10,7 +10,11 @@ import type { NodeId } from "../../../../core/ids.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import type { Logger } from "../../../../ports/telemetry.ts";
 
-type GateOptions = Pick<Config, "allowAnonymous" | "data" | "id" | "role" | "tlsClients" | "users">;
+type GateOptions = Pick<
+  Config,
+  "allowAnonymous" | "data" | "id" | "role" | "tlsClients" | "users"
+> &
+  Partial<Pick<Config, "initialUsers">>;
 
 interface GatedNode extends Pick<NodeView, "clusterConfig" | "member"> {
   readonly hasClusterConfig: boolean;
@@ -18,6 +22,8 @@ interface GatedNode extends Pick<NodeView, "clusterConfig" | "member"> {
 
 /** In a member's data directory: the authentication that its next start needs. Absent if it needs none. */
 const FILE = "authentication";
+/** No misconfiguration: it ends when the node gets the cluster configuration. */
+const AWAITS_USERS = "this node has not received the cluster's users yet";
 
 /**
  * Keeps a node from serving clients with weaker authentication than its cluster's: any one node gives access to all
@@ -30,7 +36,8 @@ const FILE = "authentication";
  *   coordinator-only node closes when all members that it reaches are stricter.
  */
 export class AccessGate {
-  readonly own: Authentication;
+  /** What the node's options require. */
+  readonly #configured: Authentication;
   readonly #options: GateOptions;
   readonly #log: Logger;
   readonly #reported = new Map<NodeId, Authentication>();
@@ -42,9 +49,14 @@ export class AccessGate {
 
   constructor(options: GateOptions, log: Logger) {
     const withoutUsers = options.tlsClients === "verified" ? "certificates" : "none";
-    this.own = options.users === undefined ? withoutUsers : "users";
+    this.#configured =
+      (options.users ?? options.initialUsers) === undefined ? withoutUsers : "users";
     this.#options = options;
     this.#log = log;
+  }
+
+  get own(): Authentication {
+    return this.#node?.clusterConfig.access === undefined ? this.#configured : "cluster-users";
   }
 
   /** Call it as soon as the node is open, before any handshake can end. */
@@ -52,7 +64,6 @@ export class AccessGate {
     const file = this.#file;
     if (file !== undefined && existsSync(file))
       this.#required = parseAuthentication(readFileSync(file, "utf8")) ?? "users";
-    if (this.own === "users" || this.#options.allowAnonymous) return this.#record(this.own);
     this.#node = node;
     this.refusal();
   }
@@ -63,7 +74,7 @@ export class AccessGate {
     this.refusal();
     if (its !== undefined) this.#reported.set(peer, its);
     const reason = this.refusal();
-    if (reason !== undefined && reason !== this.#logged)
+    if (reason !== undefined && reason !== this.#logged && reason !== AWAITS_USERS)
       this.#log.error({ reason }, "the node refuses all clients");
     this.#logged = reason;
   }
@@ -72,6 +83,10 @@ export class AccessGate {
   refusal(): string | undefined {
     const node = this.#node;
     if (node === undefined) return undefined;
+    if (isStronger(this.own, "certificates") || this.#options.allowAnonymous) {
+      this.#record(this.own);
+      return undefined;
+    }
     this.#isOpen &&= node.hasClusterConfig;
     if (this.#isOpen && !this.#mustClose(node)) return undefined;
     this.#isOpen = false;
@@ -124,6 +139,7 @@ function isStronger(one: Authentication | undefined, other: Authentication): boo
 }
 
 function refusalText(required: Authentication, evidence: string): string {
+  if (required === "cluster-users") return AWAITS_USERS;
   const option = required === "users" ? "--users" : "--tls-clients verified";
   return `this node lacks ${option}, ${evidence}: restart it with that option, or with --allow-anonymous true if that is intended`;
 }

@@ -15,7 +15,7 @@ const BY_PROXIES = [PROXY_HEADER, "forwarded", "via", "x-forwarded-for", "x-real
 
 interface OriginGuardModules {
   readonly cors: Cors;
-  readonly hasUsers: boolean;
+  readonly hasUsers: () => boolean;
   readonly acceptsPlaintext: boolean;
   /** Whether the host is in a member's peer address. */
   readonly isMember: (host: string) => boolean;
@@ -45,7 +45,7 @@ export class OriginGuard {
     // A browser sends a cross-origin POST without a preflight. PUT and DELETE need one, which a proxy may have allowed.
     if (method === "POST" || (isWrite(method) && !isProxied)) checkOrigin(request);
     const isExposed = isProxied ? isKeepAliveAtPlainProxy(headers) : acceptsPlaintext;
-    if (isExposed && !hasUsers) this.#checkDnsRebinding(request);
+    if (isExposed && !hasUsers()) this.#checkDnsRebinding(request);
   }
 
   /**

@@ -5,13 +5,13 @@ import {
   type User,
 } from "../../../../core/access/users.ts";
 import { KvError } from "../../../../core/errors.ts";
-import type { KnownUsers } from "./known-users.ts";
+import type { Authenticator } from "./user-index.ts";
 import type { AuditedRequest, AuditLog } from "./audit-log.ts";
 import type { Allowance, UserRates } from "./user-rates.ts";
 
 /**
- * Decides what one request may do, by the users file as it is at the time of each call. The checks throw KvError
- * `unauthenticated` or `forbidden`.
+ * Decides what one request may do, by the users as they are at the time of each call. The checks throw KvError
+ * `unauthenticated` or `forbidden`, or `starting-or-draining` if the node cannot decide.
  */
 export interface RequestAccess {
   /** The user at the latest check. */
@@ -37,22 +37,19 @@ export const OPEN_ACCESS: RequestAccess = {
   surcharge: () => {},
 };
 
-/** For a node without users, which may have to refuse everyone at any time. */
-export function anonymousAccess(refusal: () => KvError | undefined): RequestAccess {
-  const recheck = (): void => {
-    const error = refusal();
-    if (error !== undefined) throw error;
-  };
-  return { ...OPEN_ACCESS, recheck };
-}
-
-interface UserAccessModules {
-  readonly users: Pick<KnownUsers, "isCurrent" | "userOf">;
+export interface UserAccessModules {
+  /** undefined: every client is `ANYBODY`. */
+  readonly users: Authenticator | undefined;
+  /** Why a node without users must refuse everyone, which can begin at any time. */
+  readonly refusal: () => KvError | undefined;
   readonly audit: AuditLog;
   readonly rates: UserRates;
 }
 
-/** The access of an authenticated user. The audit log gets the denials, and what operators were allowed to do. */
+/**
+ * The access of a request's user. A request that began as `ANYBODY` is authenticated at its next check once the cluster
+ * has users. The audit log gets the denials, and what operators were allowed to do.
+ */
 export class UserAccess implements RequestAccess {
   readonly #audited: AuditedRequest;
   readonly #modules: UserAccessModules;
@@ -73,7 +70,7 @@ export class UserAccess implements RequestAccess {
   authorize(permission: Permission): void {
     this.recheck(permission);
     this.#permission = permission;
-    if (this.#user.role === "operator")
+    if (this.#user.role === "operator" && this.#user !== ANYBODY)
       this.#modules.audit.allowed(this.#audited, this.#user, permission);
   }
 
@@ -90,14 +87,18 @@ export class UserAccess implements RequestAccess {
   }
 
   #check(known: User | undefined, permission: Permission | undefined): User {
-    const { audit, users } = this.#modules;
+    const { audit, refusal, users } = this.#modules;
     let user = known;
     try {
-      if (user === undefined || !users.isCurrent(user)) user = users.userOf(this.#audited.request);
+      if (user === undefined || users?.isCurrent(user) === false)
+        user = users?.userOf(this.#audited.request) ?? ANYBODY;
+      const refused = user === ANYBODY ? refusal() : undefined;
+      if (refused !== undefined) throw refused;
       if (permission !== undefined) checkAllowed(user, permission.role, permission.bucket);
       return user;
     } catch (error) {
-      if (error instanceof KvError) audit.denied(this.#audited, error, user, permission);
+      if (error instanceof KvError && error.code !== "starting-or-draining")
+        audit.denied(this.#audited, error, user === ANYBODY ? undefined : user, permission);
       throw error;
     }
   }

@@ -36,7 +36,8 @@ export async function changeConfig(
     requestId,
     traceparent,
     ...traceFields(span, traceparent),
-    change: changeJson(requested),
+    // The hashes of tokens are never logged.
+    change: requested.kind === "users" ? { kind: "users" } : changeJson(requested),
     configVersion: clusterConfig.version,
   };
   telemetry.log.info(auditLine, "a user changed the cluster configuration");
@@ -82,8 +83,12 @@ export function parseConfigRequest(
 }
 
 /** Parses the body; an empty one counts as an empty object. @throws KvError of the given code when it is not JSON */
-export async function readJson(exchange: Exchange, code: ErrorCode): Promise<unknown> {
-  const body = await readBody(exchange, { bytesMax: BODY_BYTES_MAX });
+export async function readJson(
+  exchange: Exchange,
+  code: ErrorCode,
+  bytesMax: number = BODY_BYTES_MAX,
+): Promise<unknown> {
+  const body = await readBody(exchange, { bytesMax });
   checkDigests(exchange.request, body);
   const text = utf8Text(body);
   if (text === "") return {};

@@ -11,6 +11,7 @@ import type { TrafficLog } from "../../traffic/traffic-log.ts";
 import type { Workers } from "../client-listener.ts";
 import type { Exchange } from "../exchange.ts";
 import type { HttpDates } from "../response/http-dates.ts";
+import type { ClusterUsers } from "../access/cluster-users.ts";
 
 type Method = (typeof KEY_METHODS)[number];
 
@@ -44,6 +45,8 @@ export interface RouteModules {
   readonly view: NodeView;
   /** Changes the cluster configuration. @throws KvError why the change was not made, or may not have been */
   readonly change: (change: ConfigChange, timeoutMs: number | undefined) => Promise<ClusterConfig>;
+  /** Absent in the simulated test cluster, which has no authentication. */
+  readonly clusterUsers?: ClusterUsers | undefined;
   readonly mirrors: Omit<Mirrors, "latest">;
   /** The nodes that `kv dev` runs. */
   readonly dev: DevNodes;

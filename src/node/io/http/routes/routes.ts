@@ -25,6 +25,7 @@ import {
 import { handleAtomicRead, handleTransaction } from "./transaction-routes.ts";
 import { KEY_METHODS } from "../../../../core/key-operations.ts";
 import type { Route } from "./route.ts";
+import { exportUsers, handleUsers } from "./user-routes.ts";
 
 const READ = ["GET", "HEAD"] as const;
 const ALL = ["GET", "HEAD", "PUT", "DELETE"] as const;
@@ -54,6 +55,8 @@ export const ROUTES: readonly Route[] = [
   { path: "/v1/buckets", methods: READ, handle: handleBuckets },
   { path: "/v1/members/{id}", methods: ["PUT", "DELETE"], handle: handleMember },
   { path: "/v1/members", methods: READ, handle: handleMembers },
+  { path: "/v1/users", methods: [...READ, "PUT"], handle: handleUsers },
+  { path: "/v1/users/export", methods: READ, handle: exportUsers },
   {
     path: "/v1/mirrors/{bucket}/replication",
     methods: ["GET", "POST"],

@@ -1,0 +1,107 @@
+import type { Command } from "commander";
+import type { Admin } from "../../client/admin.ts";
+import type { RequestOptions } from "../../client/calls/call-options.ts";
+import type { UserList } from "../../client/calls/user-calls.ts";
+import { parseStoredUsers, type StoredUsers } from "../../core/access/stored-users.ts";
+import { usersJson, type ListedUser } from "../../core/access/users.ts";
+import { hasCode, KvError } from "../../core/errors.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import { sentChange } from "../interrupted-change.ts";
+import { openClient } from "../open-client.ts";
+import type { Output } from "../output/output.ts";
+import type { GlobalFlags } from "../settings/global-flags.ts";
+import type { UsersEdit, UserStore } from "./user-store.ts";
+
+/** For two attempts, each of which may have to wait for the configuration lease of an unreachable node to expire. */
+const CHANGE_MS_MAX = 40_000;
+/** An attempt is repeated only if another change has succeeded, so this many commands can run at once. */
+const ATTEMPTS_MAX = 32;
+
+/** The users that the cluster stores. */
+export class ClusterStore implements UserStore {
+  readonly name = "the cluster";
+  readonly nextStep = "";
+  mayHaveChanged = false;
+  readonly #flags: GlobalFlags & { readonly enable?: boolean };
+  readonly #output: Output;
+  readonly #signal: AbortSignal;
+
+  constructor(command: Command, output: Output, signal: AbortSignal) {
+    this.#flags = command.optsWithGlobals();
+    this.#output = output;
+    this.#signal = signal;
+  }
+
+  async list(): Promise<readonly ListedUser[]> {
+    const list = await this.#call((admin, options) => admin.users(options));
+    await this.#warnOfFiles(list);
+    return list.users;
+  }
+
+  async read(): Promise<StoredUsers> {
+    return parseStoredUsers(await this.#call((admin, options) => admin.exportUsers(options)));
+  }
+
+  /** Unlike `replace`, this does not start a second set of users beside those in the nodes' files. */
+  async change(edit: UsersEdit): Promise<readonly string[]> {
+    const stored = await this.read();
+    if (stored.users.size > 0) return this.replace(edit, stored);
+    const { nodesWithFile } = await this.#call((admin, options) => admin.users(options));
+    if (nodesWithFile.length === 0) return this.replace(edit, stored);
+    throw new CliError(
+      EXIT.usage,
+      `the cluster stores no users: they are in a file on ${nodesWithFile.join(", ")}`,
+      "Edit that file with --users FILE, or move it into the cluster with `kv user import FILE`.",
+    );
+  }
+
+  /** Edits the users that were read, and starts again if they have changed since. */
+  async replace(edit: UsersEdit, first: StoredUsers): Promise<readonly string[]> {
+    for (let attempt = 1; ; attempt += 1) {
+      const { revision, users } = attempt === 1 ? first : await this.read();
+      const wanted = {
+        revision,
+        users: usersJson(edit(users, attempt > 1)),
+        enable: this.#flags.enable,
+      };
+      try {
+        const response = this.#call((admin, options) =>
+          admin.replaceUsers(wanted, { ...options, timeoutMs: CHANGE_MS_MAX }),
+        );
+        const list = await sentChange(response, "kv user ls");
+        await this.#warnOfFiles(list);
+        return list.nodesWithFile;
+      } catch (error) {
+        // The change itself may have revoked the credentials with which the client then retried it.
+        const isRejected = error instanceof KvError && error.outcome === "not-applied";
+        this.mayHaveChanged ||= !isRejected || hasCode(error, "unauthenticated", "forbidden");
+        if (!hasCode(error, "users-changed") || attempt === ATTEMPTS_MAX) throw error;
+      }
+    }
+  }
+
+  async #call<T>(send: (admin: Admin, options: RequestOptions) => Promise<T>): Promise<T> {
+    await using client = await openClient(this.#flags);
+    try {
+      return await send(client.admin, { signal: this.#signal });
+    } catch (error) {
+      if (!hasCode(error, "route-not-found")) throw error;
+      throw new CliError(
+        EXIT.usage,
+        "the endpoint is a proxy, or a node with a release before 0.9.0",
+        "Pass an upgraded node with -e, or edit a users file with --users.",
+      );
+    }
+  }
+
+  async #warnOfFiles({ nodesWithFile, revision }: UserList): Promise<void> {
+    if (nodesWithFile.length === 0) return;
+    const advice =
+      revision === 0
+        ? "`kv user import FILE` moves it into the cluster"
+        : "restart each without --users (KV_USERS)";
+    await this.#output.warn(
+      `a users file and its tokens apply on ${nodesWithFile.join(", ")}, instead of the cluster's users: ${advice}`,
+    );
+  }
+}

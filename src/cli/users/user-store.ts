@@ -1,0 +1,60 @@
+import { readFile } from "node:fs/promises";
+import {
+  listedUsers,
+  parseUsers,
+  usersText,
+  type ListedUser,
+  type Users,
+} from "../../core/access/users.ts";
+import { fileText } from "../../core/encoding/file-text.ts";
+import { messageOf } from "../../core/errors.ts";
+import { hasErrno } from "../../node/io/files/has-errno.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import { changeFile } from "../files/change-file.ts";
+import { fileError } from "../files/file-error.ts";
+
+/** The file holds no secrets, and the nodes may run as another user. */
+const MODES = { file: 0o644, isShared: true, folder: 0o755 };
+
+/** @param isRetry an earlier attempt may already have made this change */
+export type UsersEdit = (users: Users, isRetry: boolean) => Users;
+
+/** Where `kv user` reads and changes users: in a file, or in the cluster. */
+export interface UserStore {
+  /** For messages. */
+  readonly name: string;
+  /** Ends the message about a change. */
+  readonly nextStep: string;
+  /** A change has been sent, and was not definitely rejected. */
+  readonly mayHaveChanged: boolean;
+  list(): Promise<readonly ListedUser[]>;
+  /** @returns the nodes that are known to ignore the change */
+  change(edit: UsersEdit): Promise<readonly string[]>;
+}
+
+export function fileStore(file: string): UserStore {
+  return {
+    name: file,
+    nextStep: "; copy the file to every node",
+    mayHaveChanged: false,
+    list: async () => listedUsers(await readUsers(file)),
+    async change(edit) {
+      await changeFile(
+        file,
+        async () => usersText(edit(await readUsers(file, true), false)),
+        MODES,
+      );
+      return [];
+    },
+  };
+}
+
+export async function readUsers(file: string, mayBeMissing = false): Promise<Users> {
+  try {
+    return parseUsers(fileText(await readFile(file)));
+  } catch (error) {
+    if (mayBeMissing && hasErrno(error, "ENOENT")) return new Map();
+    if (error instanceof Error && "syscall" in error) throw fileError("read", file, error);
+    throw new CliError(EXIT.usage, `${file}: ${messageOf(error)}`);
+  }
+}
