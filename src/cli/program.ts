@@ -14,6 +14,7 @@ import { addExport } from "./commands/export.ts";
 import { addGet } from "./commands/values/get.ts";
 import { addImport } from "./commands/import.ts";
 import { addIncr } from "./commands/values/incr.ts";
+import { addInstall } from "./commands/provision/install.ts";
 import { addTxn } from "./commands/values/txn.ts";
 import { addKeyCommands } from "./commands/key/key.ts";
 import { addDiscover } from "./commands/leases/discover.ts";
@@ -138,7 +139,10 @@ const GROUPS = [
       addDebugCommands,
     ],
   ],
-  ["Nodes:", [addDev, addInit, addServe, addCertCommands, addUserCommands, addProxyConfig]],
+  [
+    "Nodes:",
+    [addDev, addInit, addInstall, addServe, addCertCommands, addUserCommands, addProxyConfig],
+  ],
   ["Tests:", [addTestCommands, addCheck]],
   ["This program:", [addConfigCommands, addProfileCommands, addCompletion, addVersion]],
 ] as const;

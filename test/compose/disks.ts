@@ -1,4 +1,5 @@
 // Builds the guest's disks on the host, which has the network access that the guest lacks.
+import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import {
   chmodSync,
@@ -10,6 +11,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
+import process from "node:process";
 import { run } from "../support/processes/run.ts";
 import { PROJECT } from "../support/project.ts";
 
@@ -21,6 +23,18 @@ const PACKAGES = [
 ].join();
 /** The oldest that docker-compose.yml supports; Debian 13 has 2.26. It has a BuildKit client, so it needs no Buildx. */
 const COMPOSE = "docker-compose=2.29";
+
+/** Exits unless this machine can build and run a guest, and has the `others` too. */
+export function requireHost(...others: readonly string[]): void {
+  const programs = ["debootstrap", "qemu-system-x86_64", "mke2fs", ...others];
+  const missing = programs.filter((name) => spawnSync(name, ["--version"]).error !== undefined);
+  if (process.getuid?.() !== 0 || process.arch !== "x64" || missing.length > 0) {
+    console.error("This needs root on Debian for x86-64, and these packages:");
+    console.error("  apt-get install debootstrap qemu-system-x86 e2fsprogs");
+    if (missing.length > 0) console.error(`Not on PATH: ${missing.join(", ")}`);
+    process.exit(2);
+  }
+}
 
 /** @returns a folder with `kernel`, `initrd` and `disk`: Debian 13 with Docker. */
 export function system(): string {

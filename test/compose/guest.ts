@@ -15,8 +15,12 @@ const CONSOLE_LOG = join(CACHE, "console.log");
 /** Only ends a hang. */
 const LIFETIME_MS = 3 * 3_600_000;
 /** Without address randomisation, QEMU can reuse the code that it translated for an earlier process. */
-const KERNEL_FLAGS =
-  "root=/dev/vda rw console=ttyS0 panic=-1 mitigations=off norandmaps init=/usr/bin/tini -- /init.sh";
+const KERNEL_FLAGS = "root=/dev/vda rw console=ttyS0 mitigations=off norandmaps";
+/** The flags for each first process. Only the guest with systemd survives a reboot. */
+const INITS = {
+  script: ["-no-reboot", "-append", `${KERNEL_FLAGS} panic=-1 init=/usr/bin/tini -- /init.sh`],
+  systemd: ["-append", KERNEL_FLAGS],
+};
 
 /** An emulated machine with one CPU and no network device. Its disks are left unchanged. */
 export class Guest implements Disposable {
@@ -28,20 +32,24 @@ export class Guest implements Disposable {
     this.#lines = createInterface({ input: qemu.stdout })[Symbol.asyncIterator]();
   }
 
-  /** `system` is the folder with the kernel and the root disk. init.sh mounts the other `disks`. */
-  static async boot(system: string, disks: readonly string[]): Promise<Guest> {
+  /** `system` is the folder with the kernel and the root disk. The guest mounts the other `disks`. */
+  static async boot(
+    system: string,
+    disks: readonly string[],
+    init: keyof typeof INITS = "script",
+  ): Promise<Guest> {
     const drives = [join(system, "disk"), ...disks].map((disk) => [
       "-drive",
       `file=${disk.replaceAll(",", ",,")},format=raw,if=virtio,cache=unsafe,snapshot=on`,
     ]);
     const flags = [
-      ["-nodefaults", "-no-reboot", "-display", "none", "-nic", "none"],
+      ["-nodefaults", "-display", "none", "-nic", "none"],
       ["-accel", "tcg", "-cpu", "Nehalem", "-smp", "1", "-m", "4G", "-device", "virtio-rng-pci"],
       // The guest's clock counts instructions, one per nanosecond. However slow or busy the host is, the guest
       // sees a 1 GHz CPU, so the timeouts of the nodes and of nginx can keep their defaults.
       ["-icount", "shift=0", "-rtc", "clock=vm"],
       ["-kernel", join(system, "kernel"), "-initrd", join(system, "initrd")],
-      ["-append", KERNEL_FLAGS, "-serial", `file:${CONSOLE_LOG}`, "-serial", "stdio"],
+      [...INITS[init], "-serial", `file:${CONSOLE_LOG}`, "-serial", "stdio"],
       ...drives,
     ];
     const qemu = spawn("qemu-system-x86_64", flags.flat(), {
@@ -54,7 +62,7 @@ export class Guest implements Disposable {
     return guest;
   }
 
-  /** Runs a shell command as an ordinary user in the group `docker`, with umask 077. One command at a time. */
+  /** Runs a shell command with umask 077, through init.sh or shell.sh. One command at a time. */
   run(command: string): Promise<Result> {
     this.#qemu.stdin.write(`${Buffer.from(command).toString("base64")}\n`);
     return this.#result();

@@ -1,15 +1,13 @@
 // `npm run compose` runs docker-compose.yml on a real Docker engine, in an emulated machine without a network device.
 // It prints a transcript, and stops at the first command that fails. See docs/contribute/testing.md.
-import { spawnSync } from "node:child_process";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { PROJECT } from "../support/project.ts";
-import { CACHE, checkoutDisk, system } from "./disks.ts";
+import { CACHE, checkoutDisk, requireHost, system } from "./disks.ts";
 import { Guest } from "./guest.ts";
 import { imagesDisk, importCommands } from "./stand-ins.ts";
 
-const PROGRAMS = ["debootstrap", "qemu-system-x86_64", "mke2fs", "micromamba"];
 const POLLS_MAX = 30;
 const WRITES = 20;
 const NODES = ["kv1", "kv2", "kv3"];
@@ -20,14 +18,7 @@ const UP = "docker compose --progress quiet up --detach";
 const SLOW_CHECK =
   "{healthcheck: {interval: 5m, timeout: 1m, start_period: 5m, start_interval: 5s}}";
 
-const missing = PROGRAMS.filter((name) => spawnSync(name, ["--version"]).error !== undefined);
-if (process.getuid?.() !== 0 || process.arch !== "x64" || missing.length > 0) {
-  console.error("This needs root on Debian for x86-64, micromamba, and these packages:");
-  console.error("  apt-get install debootstrap qemu-system-x86 e2fsprogs");
-  if (missing.length > 0) console.error(`Not on PATH: ${missing.join(", ")}`);
-  process.exit(2);
-}
-
+requireHost("micromamba");
 // The guest's files get the modes that packages and images normally have.
 process.umask(0o022);
 const scratch = join(CACHE, "run");

@@ -12,7 +12,7 @@ const CONNECTION = ["endpoints", "ca", "cert", "key", "tokenFile", "profile"];
 const FOR_TLS = ["ca", "cert", "key"];
 /** A user who passes these to `kv serve` would wrongly believe that the node encrypts or authenticates. */
 const FOR_SAFETY = [...FOR_TLS, "tokenFile"];
-const WITHOUT_NODES = new Set(["serve", "dev", "version", "check", "completion"]);
+const WITHOUT_NODES = new Set(["serve", "install", "dev", "version", "check", "completion"]);
 const OF_FILES = ["backup ls", "backup verify", "test report"];
 
 /**

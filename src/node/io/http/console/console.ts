@@ -1,9 +1,8 @@
 import { readdir, readFile } from "node:fs/promises";
-import { existsSync } from "node:fs";
 import { createHash } from "node:crypto";
-import { dirname, extname, join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { extname, join } from "node:path";
 import type { Logger } from "../../../../ports/telemetry.ts";
+import { packageFolder } from "../../files/package-folder.ts";
 import { codingFor, compressed, type Coding } from "../response/content-coding.ts";
 import { clientHasVersion } from "../request/conditions.ts";
 import { splitTarget } from "../request/target.ts";
@@ -65,7 +64,10 @@ export class Console {
   }
 
   /** @returns undefined if the files cannot be read; the node then runs without a console */
-  static async open(log: Logger, folder = builtFolder()): Promise<Console | undefined> {
+  static async open(
+    log: Logger,
+    folder = join(packageFolder(), "dist"),
+  ): Promise<Console | undefined> {
     try {
       const found = Object.entries(INDEXES).map(([app, indexPath]) =>
         readApp(folder, app, indexPath),
@@ -153,13 +155,4 @@ function fileOf(name: string, content: Uint8Array): ConsoleFile {
       return made;
     },
   };
-}
-
-/** The output directory of `npm run build`, whether this code runs from dist/kv, dist/src or the sources. */
-function builtFolder(): string {
-  let folder = dirname(fileURLToPath(import.meta.url));
-  while (!existsSync(join(folder, "package.json")) && dirname(folder) !== folder) {
-    folder = dirname(folder);
-  }
-  return join(folder, "dist");
 }
