@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
+import { accessSync, existsSync } from "node:fs";
 import process from "node:process";
 import { PROJECT } from "./project.ts";
 
@@ -52,9 +52,11 @@ function canSignInOneStep(): boolean {
   return (stdout + stderr).includes("-CAkey");
 }
 
-/** Like `needs`, for a file that Linux has and macOS lacks. */
+/** Like `needs`, for a file that Linux has and macOS lacks. Only on Linux does its absence fail CI. */
 export function needsLinuxFile(path: "/dev/full" | "/proc/self/fd"): boolean {
-  return existsSync(path) || reportMissing(`${path}, which Linux has`);
+  const what = `${path}, which Linux has`;
+  if (process.platform !== "linux") return needsFeature(what, () => accessSync(path));
+  return existsSync(path) || reportMissing(what);
 }
 
 /**

@@ -30,7 +30,8 @@ export function setup(): void {
   killNodesOf(isDead);
   const folders = realpathSync(tmpdir());
   for (const name of readdirSync(folders)) {
-    if (isDead(Number(FOLDER.exec(name)?.[1]))) removeFolder(join(folders, name));
+    // Another user's directory cannot be removed.
+    if (isDead(Number(FOLDER.exec(name)?.[1]))) attempt(() => removeFolder(join(folders, name)));
   }
   const links = attempt(() => run("ip", "-V")) ? run("ip", "-o", "link", "show") : "";
   for (const owner of new Set([...links.matchAll(NETWORK)].map(([, pid]) => Number(pid)))) {
