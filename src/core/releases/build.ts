@@ -1,2 +1,2 @@
-/** The version of this build; a test holds it equal to package.json's. */
+/** The version of this build. `npm version` sets it. */
 export const VERSION = "0.9.0";

@@ -6,6 +6,7 @@ import { parse } from "yaml";
 import { VALUE_BYTES_MAX } from "../../../src/core/buckets/bucket.ts";
 import { OPTIONS, OPTION_NAMES, variableOf, type Config } from "../../../src/core/config/config.ts";
 import { parseConfig } from "../../../src/core/config/parse-config.ts";
+import { VERSION } from "../../../src/core/releases/build.ts";
 import { needs } from "../../support/needs.ts";
 import { composeServices, type Build } from "../../support/processes/compose-services.ts";
 import { kv as runKv } from "../../support/processes/shell.ts";
@@ -40,7 +41,9 @@ const NGINX_CONF = read("nginx.conf");
 const HAPROXY_CFG = read("deploy/haproxy/haproxy.cfg");
 const DOCKERFILE = read("Dockerfile");
 
-const NODES = Object.entries(SERVICES).filter(([, service]) => service.image === "quorate:0.9.0");
+const NODES = Object.entries(SERVICES).filter(
+  ([, service]) => service.image === `quorate:${VERSION}`,
+);
 
 function serviceNamed(name: string): Service {
   const service = SERVICES[name];

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { parse } from "yaml";
 import { ERRORS } from "../../../src/core/errors.ts";
+import { VERSION } from "../../../src/core/releases/build.ts";
 import { needs } from "../../support/needs.ts";
 import {
   ALERT_NAMES,
@@ -121,7 +122,7 @@ test("Prometheus scrapes exactly the nodes of docker-compose.yml", () => {
     readonly services: Readonly<Record<string, { image?: string; expose?: readonly string[] }>>;
   };
   const nodes = Object.entries(compose.services).filter(
-    ([, { image }]) => image === "quorate:0.9.0",
+    ([, { image }]) => image === `quorate:${VERSION}`,
   );
   const job = jobs.find(({ job_name: name }) => name === "quorate");
   expect(job?.static_configs.flatMap(({ targets }) => targets)).toEqual(
