@@ -34,7 +34,7 @@ x-headers-of-bodies:
   Cross-Origin-Resource-Policy: same-origin
 servers:
   - url: http://127.0.0.1:7080
-# Credentials are required only with --users or --tls-clients verified.
+# Credentials are required only with users or --tls-clients verified.
 security:
   - {}
   - token: []
@@ -43,6 +43,7 @@ tags:
   - { name: keys, description: Read and write keys. }
   - { name: buckets, description: Named sets of keys that share a mode and replication settings. }
   - { name: members, description: "Cluster membership, rebalancing and upgrades." }
+  - { name: users, description: The users that the cluster stores. Only for operators. }
   - { name: mirrors, description: Asynchronous replication of a bucket between two clusters. }
   - { name: errors, description: Descriptions of error codes. }
   - { name: operators, description: "Status, health checks and metrics." }
@@ -1092,6 +1093,100 @@ paths:
         "500": { $ref: "#/components/responses/Problem500" }
         "503": { $ref: "#/components/responses/Problem503" }
         "504": { $ref: "#/components/responses/Problem504" }
+  /v1/users:
+    parameters:
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+      - $ref: "#/components/parameters/Timeout"
+    get:
+      operationId: listUsers
+      tags: [users]
+      summary: List the users
+      responses:
+        "200": { $ref: "#/components/responses/UserList" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+    head:
+      operationId: headUsers
+      tags: [users]
+      summary: Same as GET, without the body
+      responses:
+        "200": { $ref: "#/components/responses/UserList" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+    put:
+      operationId: replaceUsers
+      tags: [users]
+      summary: Replace all users
+      description: |
+        Send the edited body of `/v1/users/export`. If the users have changed since its `revision`, the error is
+        `users-changed`. Idempotent. Requires a finalised upgrade to 0.9.0 or later.
+      parameters:
+        - $ref: "#/components/parameters/ContentDigest"
+      requestBody:
+        required: true
+        content:
+          "*/*":
+            schema: { $ref: "#/components/schemas/StoredUsers" }
+      responses:
+        "200": { $ref: "#/components/responses/UserList" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "413": { $ref: "#/components/responses/Problem413" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
+  /v1/users/export:
+    parameters:
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+      - $ref: "#/components/parameters/Timeout"
+    get:
+      operationId: exportUsers
+      tags: [users]
+      summary: Get the users with the hashes of their tokens
+      responses:
+        "200": { $ref: "#/components/responses/StoredUsers" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+    head:
+      operationId: headUsersExport
+      tags: [users]
+      summary: Same as GET, without the body
+      responses:
+        "200": { $ref: "#/components/responses/StoredUsers" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/upgrade/{release}:
     parameters:
       - $ref: "#/components/parameters/Release"
@@ -1850,7 +1945,7 @@ components:
     certificate:
       {
         type: mutualTLS,
-        description: "With `--users`, the certificate's common name is the user name.",
+        description: "With users, the certificate's common name is the user name.",
       }
   parameters:
     Bucket:
@@ -2498,6 +2593,26 @@ components:
       content:
         application/json:
           schema: { $ref: "#/components/schemas/TransferLimit" }
+    UserList:
+      description: The users
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/UserList" }
+    StoredUsers:
+      description: The users with the hashes of their tokens
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/StoredUsers" }
     Upgrade:
       description: The upgrade is finalised
       headers:
@@ -2747,7 +2862,7 @@ components:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem400" }
     Problem401:
-      description: The node has `--users`, and no token or certificate identifies a user
+      description: The node has users, and no token or certificate identifies a user
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -2759,7 +2874,7 @@ components:
           schema: { $ref: "#/components/schemas/Problem401" }
     Problem403:
       description: |
-        The user's role or buckets do not allow the request (`--users`), or the client sent no certificate signed by
+        The user's role or buckets do not allow the request, or the client sent no certificate signed by
         the node's CA (`--tls-clients verified`)
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
@@ -3300,6 +3415,53 @@ components:
         dryRun:
           description: Return the resulting plan without applying it.
           type: boolean
+    UserList:
+      type: object
+      required: [revision, users, nodesWithFile]
+      additionalProperties: false
+      properties:
+        revision: { type: integer }
+        users:
+          type: array
+          items:
+            type: object
+            required: [name, role, buckets, proof]
+            additionalProperties: false
+            properties:
+              name: { type: string }
+              role: { enum: [reader, writer, operator] }
+              buckets:
+                { type: [array, "null"], items: { type: string }, description: null means all. }
+              proof: { enum: [token, certificate] }
+              requestsPerSecond: { type: integer }
+        nodesWithFile:
+          description: The reachable nodes that ignore these users, because they run with `--users`.
+          type: array
+          items: { type: string }
+    StoredUsers:
+      type: object
+      required: [revision, users]
+      properties:
+        revision:
+          description: Counts the changes of the users; 0 if the cluster stores none.
+          type: integer
+          minimum: 0
+        enable:
+          description: In a request, confirms that an open cluster will refuse anonymous clients from now on.
+          type: boolean
+        users:
+          description: By name, as in a users file.
+          type: object
+          maxProperties: 1000
+          additionalProperties:
+            type: object
+            required: [role]
+            additionalProperties: false
+            properties:
+              role: { enum: [reader, writer, operator] }
+              buckets: { type: array, items: { type: string } }
+              tokenSha256: { type: string, pattern: "^[0-9a-f]{64}$" }
+              requestsPerSecond: { type: integer, minimum: 1 }
     TransferLimit:
       type: object
       required: [bytesPerSecond]
@@ -4056,6 +4218,12 @@ components:
                 A fingerprint that is equal on nodes with the same users; null if no users are configured and every
                 client has full access.
               type: [string, "null"]
+            source:
+              description: |
+                Whether the node uses the cluster's users, or a `--users` file with the same or other ones. Absent if
+                the cluster has none.
+              enum: [cluster, same-file, other-file]
+            hasMirrorTokens: { type: boolean }
             refusal: { type: string, description: Why the node refuses all clients. }
         epoch: { $ref: "#/components/schemas/Epoch" }
         epochHash: { $ref: "#/components/schemas/EpochHash" }
@@ -4575,6 +4743,8 @@ components:
         too-many-buckets: { status: 409, outcome: not-applied, retry: "no" }
         bucket-mode-unfit: { status: 409, outcome: not-applied, retry: "no" }
         members-refused: { status: 409, outcome: not-applied, retry: "no" }
+        users-refused: { status: 409, outcome: not-applied, retry: "no" }
+        users-changed: { status: 409, outcome: not-applied, retry: "no" }
         data-at-stake: { status: 409, outcome: not-applied, retry: "no" }
         dev-failed: { status: 409, outcome: not-applied, retry: "no" }
         profile-in-progress: { status: 409, outcome: not-applied, retry: "no" }
@@ -4698,6 +4868,8 @@ components:
                       too-many-buckets,
                       bucket-mode-unfit,
                       members-refused,
+                      users-refused,
+                      users-changed,
                       data-at-stake,
                       dev-failed,
                       profile-in-progress,

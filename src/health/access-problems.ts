@@ -56,3 +56,16 @@ export function accessProblems(statuses: readonly ClusterStatus[]): Problem[] {
     }));
   return [...refusing, ...open, ...outdated];
 }
+
+/** Whether the node serves clients that have neither a token nor a certificate. */
+export function isOpen({ access }: ClusterStatus): boolean {
+  if (access === undefined || access.refusal !== undefined) return false;
+  return !GUARDS.some(({ isEnabled }) => isEnabled(access));
+}
+
+export function openSiteNotes(statuses: readonly ClusterStatus[]): string[] {
+  if (!statuses.some((one) => isOpen(one) && one.access?.hasMirrorTokens === true)) return [];
+  return [
+    "this site has tokens for another, but no users of its own, so anyone who reaches it can use the mirrored buckets: run `kv user import FILE --enable`.",
+  ];
+}

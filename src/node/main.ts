@@ -191,6 +191,11 @@ export async function startNode(
     await telemetry.tracer?.close();
     telemetry.log.info({}, "node has stopped");
   };
+  return runningNode(api, stop, ended);
+}
+
+/** Runs `stop` at most once, and settles `ended` with its result. */
+function runningNode(api: HttpApi, stop: () => Promise<void>, ended: Deferred): RunningNode {
   let stopping: Promise<void> | undefined;
   return {
     clientAddress: api.address,
@@ -220,11 +225,16 @@ function stopForStorage(
 }
 
 function accessOf(
-  { tlsClients }: Config,
+  { mirrorTokens, tlsClients }: Config,
   { gate, users }: ProcessResources,
   { mark }: ClusterUsers,
 ): AccessView {
-  const access = { clients: tlsClients, users: users?.mark ?? mark, refusal: gate?.refusal() };
+  const access: AccessView = {
+    clients: tlsClients,
+    users: users?.mark ?? mark,
+    refusal: gate?.refusal(),
+    ...(mirrorTokens !== undefined && { hasMirrorTokens: true }),
+  };
   if (mark === undefined) return access;
   if (users === undefined) return { ...access, source: "cluster" };
   return { ...access, source: users.mark === mark ? "same-file" : "other-file" };

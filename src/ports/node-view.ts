@@ -83,6 +83,8 @@ export interface AccessView {
    * or with others. Absent if the cluster has none.
    */
   readonly source?: "cluster" | "same-file" | "other-file" | undefined;
+  /** Set if the node has `--mirror-tokens`, which shows that another site has users. */
+  readonly hasMirrorTokens?: true;
   /** Set while the node refuses all clients, because its authentication is weaker than its cluster's. */
   readonly refusal?: string | undefined;
 }

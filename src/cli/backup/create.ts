@@ -39,7 +39,7 @@ export interface CreateModules {
   readonly onNote: (text: string) => Promise<void>;
 }
 
-interface CreateOptions extends ClusterName {
+interface CreateOptions extends ClusterName, Pick<Manifest, "hadUsers"> {
   /** The base of an incremental backup; undefined for a full one. */
   readonly earlier: Chain | undefined;
 }
@@ -51,7 +51,7 @@ interface Copy {
 
 /** Writes a backup of all buckets that can be read, including those created while it runs. */
 export async function createBackup(
-  { clusterId, identity, earlier }: CreateOptions,
+  { clusterId, identity, earlier, hadUsers }: CreateOptions,
   modules: CreateModules,
 ): Promise<Omit<Manifest, "blocks"> & { readonly bytes: number }> {
   const { sink, time, onNote } = modules;
@@ -87,6 +87,7 @@ export async function createBackup(
     clusterId,
     identity,
     release: VERSION,
+    hadUsers,
     from: new Date(fromMs).toISOString(),
     to: new Date(await time.after()).toISOString(),
     tokens: hasTokens ? await modules.tokenFloor() : undefined,

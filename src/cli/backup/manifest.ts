@@ -17,6 +17,8 @@ export interface Manifest {
   /** The cluster identity. Absent before finalisation, and up to release 0.7.0: use {@link identityOf}. */
   readonly identity?: string | undefined;
   readonly release: string;
+  /** Whether the cluster had users, which no backup includes. Releases up to 0.8.0 omit it. */
+  readonly hadUsers?: boolean | undefined;
   /** ISO 8601. Everything that was acknowledged before it is in the backup. */
   readonly from: string;
   /** No write that began after this time is in the backup. */

@@ -11,6 +11,7 @@ import { FILE_VARIABLE, NODE_VARIABLE, usersFileOf } from "../settings/users-fil
 import type { Shell } from "../shell.ts";
 import { ClusterStore } from "../users/cluster-store.ts";
 import { fileStore, readUsers, type UsersEdit, type UserStore } from "../users/user-store.ts";
+import { addTimeout } from "../key-options.ts";
 
 const ENABLE_DOC = "confirm that a cluster without users will refuse anonymous clients from now on";
 const TOKEN_BYTES = 32;
@@ -47,10 +48,11 @@ export function addUserCommands(program: KvCommand, shell: Shell): void {
     )
     .examples(
       "kv user ls",
-      "kv user add shop --role writer --buckets carts --users users.json > shop.token",
-      "kv user rm shop --users users.json",
+      "kv user add shop --role writer --buckets carts > shop.token",
+      "kv user rm shop",
     );
   for (const add of [addAdd, addList, addSet, addRemove, addImport, addExport]) add(group, shell);
+  for (const command of group.commands as readonly KvCommand[]) addTimeout(command);
 }
 
 function storeOf(command: Command, output: Output, { env, signal }: Shell): UserStore {
@@ -108,7 +110,7 @@ function addAdd(group: KvCommand, shell: Shell): void {
     .option("--enable", ENABLE_DOC);
   addFile(command).examples(
     "kv user add shop --role writer --buckets carts,orders --users users.json > shop.token",
-    "kv user add prometheus --role reader --buckets '' --users users.json > prometheus.token   # /metrics alone",
+    "kv user add prometheus --role reader --buckets '' > prometheus.token   # /metrics alone",
   );
   command.run(async (output, name: string, flags: AddFlags, self: Command) => {
     await addUser(name, flags, { output, store: storeOf(self, output, shell) });
@@ -149,7 +151,7 @@ async function addUser(
 
 function addList(group: KvCommand, shell: Shell): void {
   const command = group.command("ls").summary("list the users").description("Lists the users.");
-  addFile(command).examples("kv user ls --users users.json");
+  addFile(command).examples("kv user ls", "kv user ls --users users.json");
   command.run(async (output, _flags: FileFlags, self: Command) => {
     const list = await storeOf(self, output, shell).list();
     await output.list({ users: list }, list, () => {
@@ -186,10 +188,11 @@ function addSet(group: KvCommand, shell: Shell): void {
     .addOption(rateOption())
     .option("--new-token", "print a new token, and revoke the previous one");
   addFile(command).examples(
-    "kv user set shop --buckets carts,orders --users users.json",
+    "kv user set shop --buckets carts,orders",
+    "kv user set shop --new-token > shop.token.new",
     "kv user set east --all-buckets --users users.json",
-    "kv user set shop --requests-per-second 500 --users users.json",
-    "kv user set shop --requests-per-second none --users users.json",
+    "kv user set shop --requests-per-second 500",
+    "kv user set shop --requests-per-second none",
   );
   command.run(async (output, name: string, flags: SetFlags, self: Command) => {
     if (
@@ -243,7 +246,7 @@ function addRemove(group: KvCommand, shell: Shell): void {
     .description(
       "Removes a user. Exit code 9: it was removed from the cluster, but the named nodes use a users file instead.",
     );
-  addFile(command).examples("kv user rm shop --users users.json");
+  addFile(command).examples("kv user rm shop", "kv user rm shop --users users.json");
   command.run(async (output, name: string, _flags: FileFlags, self: Command) => {
     const store = storeOf(self, output, shell);
     const ignoring = await store.change((users, isRetry) => {

@@ -11,6 +11,7 @@ import { openClient } from "../open-client.ts";
 import type { Output } from "../output/output.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
 import type { UsersEdit, UserStore } from "./user-store.ts";
+import { bulkTimeout } from "../settings/apply.ts";
 
 /** For two attempts, each of which may have to wait for the configuration lease of an unreachable node to expire. */
 const CHANGE_MS_MAX = 40_000;
@@ -22,12 +23,14 @@ export class ClusterStore implements UserStore {
   readonly name = "the cluster";
   readonly nextStep = "";
   mayHaveChanged = false;
-  readonly #flags: GlobalFlags & { readonly enable?: boolean };
+  readonly #flags: GlobalFlags & { readonly enable?: boolean; readonly timeout?: number };
+  readonly #changeMs: number;
   readonly #output: Output;
   readonly #signal: AbortSignal;
 
   constructor(command: Command, output: Output, signal: AbortSignal) {
     this.#flags = command.optsWithGlobals();
+    this.#changeMs = bulkTimeout(command, CHANGE_MS_MAX);
     this.#output = output;
     this.#signal = signal;
   }
@@ -66,7 +69,7 @@ export class ClusterStore implements UserStore {
       };
       try {
         const response = this.#call((admin, options) =>
-          admin.replaceUsers(wanted, { ...options, timeoutMs: CHANGE_MS_MAX }),
+          admin.replaceUsers(wanted, { ...options, timeoutMs: this.#changeMs }),
         );
         const list = await sentChange(response, "kv user ls");
         await this.#warnOfFiles(list);
@@ -83,7 +86,7 @@ export class ClusterStore implements UserStore {
   async #call<T>(send: (admin: Admin, options: RequestOptions) => Promise<T>): Promise<T> {
     await using client = await openClient(this.#flags);
     try {
-      return await send(client.admin, { signal: this.#signal });
+      return await send(client.admin, { signal: this.#signal, timeoutMs: this.#flags.timeout });
     } catch (error) {
       if (!hasCode(error, "route-not-found")) throw error;
       throw new CliError(

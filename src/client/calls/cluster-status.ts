@@ -100,6 +100,8 @@ interface AccessStatus {
    * or with others. Absent if the cluster has none.
    */
   readonly source?: string;
+  /** Set if the node has `--mirror-tokens`, which shows that another site has users. */
+  readonly hasMirrorTokens?: boolean;
   /** Why the node refuses all clients: its authentication is weaker than its cluster's. */
   readonly refusal?: string;
 }

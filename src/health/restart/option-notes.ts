@@ -1,11 +1,17 @@
 import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
 import { namesText } from "../names.ts";
+import { openSiteNotes } from "../access-problems.ts";
 
 /** Reports options to correct. They are notes, because scripts wait for a healthy verdict between restarts. */
 export function optionNotes(statuses: readonly ClusterStatus[]): readonly string[] {
   const named = (holds: (options: ClusterStatus["options"]) => boolean): string =>
     namesText(statuses.filter(({ options }) => holds(options)).map(({ node }) => node));
-  const notes: string[] = [];
+  const notes = openSiteNotes(statuses);
+  const withFile = statuses.filter(({ access }) => access?.source === "same-file");
+  if (withFile.length > 0)
+    notes.push(
+      `--users is set on ${namesText(withFile.map(({ node }) => node))}: remove it and restart, or changes of the cluster's users do not apply there.`,
+    );
   const salvaging = named((options) => options?.salvage === true);
   if (salvaging !== "")
     notes.push(

@@ -2,7 +2,7 @@ import { readFile, rm } from "node:fs/promises";
 import { expect, test } from "vitest";
 import { eventually } from "../../support/eventually.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
-import { bearer, failure, kvAt, openStream, printed, statusOf, usersFile } from "./support.ts";
+import { bearer, exitWith, kvAt, openStream, printed, statusOf, usersFile } from "./support.ts";
 
 test("a removed user is refused by members, workers, coordinator-only nodes, and nodes that missed the removal", async () => {
   const { ada, file, shop } = await usersFile();
@@ -88,8 +88,8 @@ test("an open cluster gets its first users, keeps an operator, and has a way bac
   const run = kvAt(n1, ada);
   await printed(run("bucket set default --changes on"));
   const [anonymous, withToken] = [await openStream(n1), await openStream(n1, shop)];
-  expect(await run("user add a --role operator")).toMatchObject(failure(4, "--enable"));
-  expect(await run("user add a --role writer --enable")).toMatchObject(failure(4, "no operator"));
+  expect(await run("user add a --role operator")).toMatchObject(exitWith(4, "--enable"));
+  expect(await run("user add a --role writer --enable")).toMatchObject(exitWith(4, "no operator"));
   await printed(run(`user import ${file} --enable`));
   await printed(run("put k v"));
   expect(await anonymous.text()).toContain("unauthenticated");
@@ -101,11 +101,11 @@ test("an open cluster gets its first users, keeps an operator, and has a way bac
   expect(events).toContain('"key":"k"');
   expect(await printed(run("user export"))).toBe((await readFile(file, "utf8")).trim());
 
-  expect(await run("user rm ada")).toMatchObject(failure(4, "no operator"));
-  expect(await run("user set ada --role writer")).toMatchObject(failure(4, "no operator"));
+  expect(await run("user rm ada")).toMatchObject(exitWith(4, "no operator"));
+  expect(await run("user set ada --role writer")).toMatchObject(exitWith(4, "no operator"));
   await printed(run("user add certified --role operator --no-token"));
-  expect(await run("user rm ada")).toMatchObject(failure(4, "could log in"));
-  expect(await run(`user import ${file}`)).toMatchObject(failure(4, "--replace"));
+  expect(await run("user rm ada")).toMatchObject(exitWith(4, "could log in"));
+  expect(await run(`user import ${file}`)).toMatchObject(exitWith(4, "--replace"));
   const concurrent = ["a", "b", "c"].map((name) => printed(run(`user add ${name} --role reader`)));
   for (const token of await Promise.all(concurrent)) expect(await statusOf(n1, token)).toBe(200);
 
@@ -113,7 +113,7 @@ test("an open cluster gets its first users, keeps an operator, and has a way bac
   await restart("--users", rescue.file);
   const rescuer = kvAt(n1, rescue.ada);
   const renewed = await printed(rescuer("user set ada --new-token"));
-  expect(await rescuer("user rm shop")).toMatchObject(failure(9, "apply on n1"));
+  expect(await rescuer("user rm shop")).toMatchObject(exitWith(9, "apply on n1"));
   const status = await rescuer("status");
   expect(status.exitCode).toBe(9);
   expect(status.stdout.toString()).toContain("n1 uses a --users file");

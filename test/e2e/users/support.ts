@@ -30,7 +30,7 @@ export async function printed(command: ReturnType<typeof kv>): Promise<string> {
   return stdout.toString().trim();
 }
 
-export function failure(exitCode: number, text: string): object {
+export function exitWith(exitCode: number, text: string): object {
   return { exitCode, stderr: expect.stringContaining(text) as string };
 }
 

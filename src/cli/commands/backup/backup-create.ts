@@ -150,7 +150,7 @@ async function create(
         ? undefined
         : await deletedKeysFinder({ clusterId, folder: dirname(file) }, modules);
     const made = await createBackup(
-      { ...cluster, earlier },
+      { ...cluster, earlier, hadUsers: typeof status.access?.users === "string" },
       { ...modules, consistent, findDeleted },
     );
     signal.throwIfAborted();

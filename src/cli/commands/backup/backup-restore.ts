@@ -25,6 +25,7 @@ import type { Shell } from "../../shell.ts";
 import { BULK_OPTIONS } from "../../rows/row-client.ts";
 import { LwwGuard } from "../../backup/restore/lww-guard.ts";
 import { reportOmitted } from "../../backup/partial.ts";
+import { warnOfOpenRestore } from "../../users/open-cluster.ts";
 
 interface RestoreFlags extends KeysFlags {
   readonly only?: string;
@@ -156,6 +157,7 @@ async function restore(
       "--token-floor applies to strong buckets, and this restore has none",
     );
   }
+  await warnOfOpenRestore(chain.last.manifest.hadUsers, access, output);
   const end = async (): Promise<number> => (omitted ? reportOmitted(chain.last, output) : EXIT.ok);
   if (flags.dryRun === true) {
     const deletes = flags.applyDeletes === true ? await previewDeletes(job, modules) : undefined;

@@ -19,6 +19,8 @@ import { openClient } from "../../open-client.ts";
 import { openSource } from "../../rows/source.ts";
 import { explicitTimeout } from "../../settings/apply.ts";
 import type { Shell } from "../../shell.ts";
+import { warnOfOpenSite } from "../../users/open-cluster.ts";
+import { endpointsOf } from "../../settings/global-flags.ts";
 
 type Switch = "all" | "force" | "cancel" | "yes";
 
@@ -92,6 +94,11 @@ async function execute(
   const isWait = flags.wait === true || ["promote", "verify"].includes(command.name());
   const timeoutMs = (isWait ? undefined : flags.timeout) ?? CHANGE_MS_MAX;
   const client = new MirrorClient(kv, { timeoutMs, signal: shell.signal });
+  if (command.name() === "add" && flags.from !== undefined)
+    await warnOfOpenSite(
+      { client: kv, endpoints: endpointsOf(flags), signal: shell.signal },
+      output,
+    );
   const buckets = flags.all === true && all ? await all.select(client, flags) : named;
   const [isSingle, selection] = [named.length === 1, named.join(" ") || "--all"];
   const mirrors = await run({ buckets, isSingle, selection, client, output, shell, waitMs }, flags);

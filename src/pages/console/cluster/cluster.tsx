@@ -11,8 +11,9 @@ import { PlanEditor } from "./plan/editor.tsx";
 import { InProgress } from "./plan/in-progress.tsx";
 import { RingCard } from "./ring/ring-card.tsx";
 import { planVersion, refreshPlan } from "./plan/current.ts";
+import { Users } from "./users.tsx";
 
-/** The Cluster view: members, partition map and buckets. */
+/** The Cluster view: members, partition map, buckets and users. */
 export function Cluster() {
   const [, part, name] = place.value;
   const count = newest.value?.buckets.length;
@@ -35,8 +36,15 @@ export function Cluster() {
         >
           Buckets {count !== undefined && <span class="soft">{count}</span>}
         </a>
+        {isOperator.value && (
+          <a href={linkTo("cluster", "users")} aria-current={part === "users" ? "page" : undefined}>
+            Users
+          </a>
+        )}
       </nav>
-      {part === "buckets" ? <Buckets chosen={name} /> : <MembersTab />}
+      {part === "buckets" && <Buckets chosen={name} />}
+      {part === "users" && <Users />}
+      {part !== "buckets" && part !== "users" && <MembersTab />}
     </>
   );
 }

@@ -102,6 +102,14 @@ function withRequired(operation: Operation, query: string): string {
 
 function bodyOf({ method, path }: Operation): string | undefined {
   if (path === "/v1/plan/limit") return method === "PUT" ? '{"bytesPerSecond": null}' : undefined;
+  if (path === "/v1/users" && method === "PUT") {
+    const tokenSha256 = "0".repeat(64);
+    return JSON.stringify({
+      revision: 0,
+      enable: true,
+      users: { ada: { role: "operator", tokenSha256 } },
+    });
+  }
   if (path === "/v1/plan") return method === "POST" ? '{"leave": ["n1"]}' : undefined;
   if (path.includes("{node}")) return '{"action": "resume"}';
   if (path === "/v1/batch") return '{"operations": []}';
@@ -620,6 +628,17 @@ describe("a real node", () => {
     }
     await expectResponse(set, 409, { headers: { "if-match": "*" } });
     await expectResponse(set, 413, { body: OVERSIZED_BODY });
+  });
+
+  test("lists, exports and replaces users", async () => {
+    for (const id of ["listUsers", "headUsers", "exportUsers", "headUsersExport"])
+      await expectResponse(operationById(id), 200);
+    const replace = operationById("replaceUsers");
+    expect((await expectResponse(replace, 409)).body).toContain("give the nodes a secret");
+    await expectResponse(replace, 400, { body: '{"users": {}}' });
+    await expectResponse(replace, 413, { body: " ".repeat(2 ** 20 + 1) });
+    await using on = await realNode({ secret: "s3cret", peerReconnectDelayMs: "5" });
+    await expectResponse(replace, 200, { on });
   });
 
   test("kills, pauses, resumes and starts nodes of kv dev", async () => {

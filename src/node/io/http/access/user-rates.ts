@@ -23,10 +23,10 @@ interface UserState {
   readonly logLimiter: LogRateLimiter;
 }
 
-/** Enforces `requestsPerSecond` of the users file on this node. */
+/** Enforces each user's `requestsPerSecond` on this node. */
 export class UserRates {
   readonly #telemetry: Telemetry;
-  /** A changed users file has new objects, so its limits apply at once and removed users leave nothing behind. */
+  /** Changed users are new objects, so their limits apply at once and removed users leave nothing behind. */
   readonly #states = new WeakMap<User, UserState>();
 
   constructor(telemetry: Telemetry) {

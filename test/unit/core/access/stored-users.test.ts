@@ -1,0 +1,48 @@
+import { expect, test } from "vitest";
+import { checkStorable } from "../../../../src/core/access/stored-users.ts";
+import { parseUsersJson, type Users } from "../../../../src/core/access/users.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { changedConfig } from "../../../../src/core/layout/config-change.ts";
+import { clusterConfigText, parseClusterConfig } from "../../../../src/core/layout/config-json.ts";
+import { INITIAL_CONFIG } from "../../io/http/api.ts";
+
+function finalAt(release: string): ClusterConfig {
+  return { ...INITIAL_CONFIG, finalisation: { release, identity: "0".repeat(16) } };
+}
+
+/** An operator, and writers of these buckets. */
+function usersOf(count: number, buckets = ["carts", "orders"]): Users {
+  const entries = Array.from({ length: count }, (_, at) => [
+    `service-${at}`,
+    {
+      ...(at === 0 ? { role: "operator" } : { role: "writer", buckets }),
+      tokenSha256: String(at).padStart(64, "0"),
+    },
+  ]);
+  return parseUsersJson(Object.fromEntries(entries));
+}
+
+function replaced(config: ClusterConfig, revision: number, count: number): ClusterConfig {
+  return changedConfig(config, { kind: "users", revision, users: usersOf(count) });
+}
+
+test("users are not stored while a rollback to 0.8.0 is possible", () => {
+  expect(() => replaced(finalAt("0.8.0"), 0, 1)).toThrow("upgrade to 0.9.0");
+});
+
+test("a retry changes nothing, and a delayed change brings back no removed user", () => {
+  const first = replaced(finalAt("0.9.0"), 0, 2);
+  expect(replaced(first, 0, 2)).toBe(first);
+  expect(() => replaced(replaced(first, 1, 1), 0, 2)).toThrow("at revision 2, not 0");
+});
+
+test("a configuration with 1,000 users has under 150 kB, and more are refused", () => {
+  const config = replaced(finalAt("0.9.0"), 0, 1_000);
+  const text = clusterConfigText(config);
+  expect(text.length).toBeLessThan(150_000);
+  expect(parseClusterConfig(JSON.parse(text), config.layout)?.access).toEqual(config.access);
+  checkStorable(usersOf(1_000), "any");
+  const manyBuckets = Array.from({ length: 100 }, (_, at) => `bucket-${at}`);
+  for (const users of [usersOf(1_001), usersOf(500, manyBuckets)])
+    expect(() => checkStorable(users, "any")).toThrow("at most 1000 users");
+});
