@@ -49,7 +49,7 @@ async function install(): Promise<void> {
 
 async function renew(): Promise<void> {
   const pid = await run(PID);
-  await run(INSTALL, /^kv: n1 is running and up to date/);
+  await run(INSTALL, /^kv: n1 is running/);
   await run("cp -R prod/n1 old && kv cert renew prod");
   await run(INSTALL, /node\.pem[^]+no restart/);
   await until(`test "$(${SERVED})" = "$(openssl x509 -noout -serial -in prod/n1/node.pem)"`);

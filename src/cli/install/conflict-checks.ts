@@ -42,18 +42,18 @@ export function* checkIdentity({
 
 /** A member must neither start on another's data, nor start empty while its own data is elsewhere on this machine. */
 export function* checkData(installation: Installation): Generator<string> {
-  const { machine, source, bundle, data, installedData = data, env, account } = installation;
-  if (data === undefined || installedData === undefined) return;
+  const { machine, bundle, bundleData, data, installedData = data, env, account } = installation;
+  if (data === undefined || installedData === undefined || bundleData === undefined) return;
   const target = join(machine.root, data);
   if ((env["KV_DATA"] ?? data) !== data)
     yield `KV_DATA in ${ENV_FILE} overrides --data. Remove it.`;
   if (installedData !== data && installation.isRunning)
     yield `The node is running on ${installedData}. Stop it before you move its data.`;
   if (isEmpty(target)) {
-    for (const other of [join(source, "data"), join(machine.root, installedData)]) {
+    for (const other of new Set([bundleData, join(machine.root, installedData)])) {
       const move = `mkdir -p ${shellWord(data)} && mv ${shellWord(other)}/* ${shellWord(data)}`;
       if (!isEmpty(other))
-        yield `The node has data in ${other}. Stop the node, then run \`${move}\`.`;
+        yield `The node has data in ${other}. Stop the node, then run \`${move}\` as root.`;
     }
     return;
   }

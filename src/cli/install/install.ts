@@ -16,6 +16,7 @@ import {
   checkAccess,
   checkAddress,
   checkClock,
+  checkGroup,
   checkPorts,
   checkSystemd,
 } from "./machine-checks.ts";
@@ -35,6 +36,7 @@ const REQUIRED_CHECKS = [
   checkKeyPair,
   checkPorts,
   checkAccess,
+  checkGroup,
 ];
 /** The checks that can be wrong, and when they are. */
 const SKIPPABLE_CHECKS = [
@@ -99,7 +101,8 @@ export async function install(
     await output.note(
       `${id} is running. Once all nodes are installed, continue where you ran \`kv init\`: \`kv status\`, or \`kv member add\` for a new member.`,
     );
-  else if (!needsRestart) await output.note(`${id} is running and up to date; it needs no restart`);
+  else if (!needsRestart)
+    await output.note(`${id} is running, and needs no restart for this bundle`);
 }
 
 /** @throws CliError with all problems, so that one round of fixes is enough */

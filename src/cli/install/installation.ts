@@ -25,6 +25,8 @@ export interface Installation {
   /** Undefined for a coordinator-only node. */
   readonly data: string | undefined;
   readonly installedData: string | undefined;
+  /** Where `kv serve BUNDLE` stores its data. */
+  readonly bundleData: string | undefined;
   /** The variables in quorate.env. */
   readonly env: Variables;
   readonly searchPath: string;
@@ -47,14 +49,16 @@ export async function inspect(
   }
   const env = variablesOf(textOf(machine.root, ENV_FILE) ?? "");
   const installedData = env["KV_DATA"] ?? dataOfUnit(textOf(machine.root, UNIT_FILE) ?? "");
+  const file = await bundleOptions(source);
   const service = await serviceState(machine);
   return {
     machine,
     source,
     bundle,
-    config: parseServeOptions({ flags: new Map(), env, file: await bundleOptions(source) }),
+    config: parseServeOptions({ flags: new Map(), env, file }),
     data: bundle.role === "member" ? (data ?? installedData ?? DATA_DEFAULT) : undefined,
     installedData,
+    bundleData: file.get("data"),
     env,
     searchPath: searchPathOf(machine),
     account: await accountOf(machine),

@@ -9,7 +9,7 @@ import { closeServer, listen } from "../../node/io/listen.ts";
 import { shellWord } from "../output/quoting.ts";
 import type { Installation } from "./installation.ts";
 import type { Account } from "./machine.ts";
-import { ENV_FILE, pathProblem } from "./unit.ts";
+import { ENV_FILE, pathProblem, SERVICE } from "./unit.ts";
 
 /** The first that knows every directive of the sandbox. */
 const SYSTEMD_MIN = 247;
@@ -69,6 +69,13 @@ export async function* checkAccess(installation: Installation): AsyncGenerator<s
   if (pathProblem(data) !== undefined) yield `${pathProblem(data)}. Choose another --data.`;
   else if (!(await machine.run(["test", "-x", parent], asService)).ok)
     yield `The service's account cannot enter ${parent}. Run \`chmod a+x\` on it and its parents.`;
+}
+
+/** `adduser --system`, for example, puts all of its accounts into one group. */
+export async function* checkGroup({ machine }: Installation): AsyncGenerator<string> {
+  const { ok, text } = await machine.run(["id", "-gn", SERVICE]);
+  if (ok && text !== SERVICE)
+    yield `The account ${SERVICE} has the group ${text}, whose members could read the secrets. Run \`groupadd -rf ${SERVICE} && usermod -g ${SERVICE} ${SERVICE}\`.`;
 }
 
 export async function* checkClock({ machine }: Installation): AsyncGenerator<string> {

@@ -25,6 +25,7 @@ export class FakeMachine implements Machine {
     ["Version", { ok: true, text: "249.11-0ubuntu3" }],
     ["timedatectl", { ok: true, text: "yes" }],
     ["kv --version", { ok: true, text: "" }],
+    ["id -gn", { ok: true, text: "quorate" }],
     ["test -x", { ok: true, text: "" }],
     ["journalctl", { ok: true, text: "kv: the disk is on fire" }],
   ]);

@@ -66,7 +66,7 @@ describe.skipIf(!needs("openssl"))("kv install", () => {
     );
     machine.write("etc/quorate/quorate.env", "KV_WORKERS=2\n");
     const before = machine.snapshot();
-    expect(await machine.install()).toMatch(/^kv: n1 is running and up to date/);
+    expect(await machine.install()).toMatch(/^kv: n1 is running/);
     chmodSync(join(machine.root, "etc/quorate/secret"), 0o644);
     expect(await machine.install()).toContain("no restart");
     expect([machine.snapshot(), machine.changes, modeOf("secret")]).toEqual([before, [], 0o640]);
@@ -153,6 +153,25 @@ describe.skipIf(!needs("openssl"))("kv install", () => {
     authority = CertificateAuthority.create(temporaryFolder(), "ca");
     setCertificate();
     await expectRefusal(/another cluster/);
+  });
+
+  test("finds the data of a bundle that names its own data directory", async () => {
+    machine.write("srv/kv/db/OWNER", "prod/n1\n");
+    setOptions({ data: join(machine.root, "srv/kv") });
+    await expectRefusal(/has data in .*srv\/kv/);
+  });
+
+  test("does not share the secrets with a common group", async () => {
+    machine.responses.set("id -gn", { ok: true, text: "nogroup" });
+    await expectRefusal(/has the group nogroup/);
+  });
+
+  test("succeeds behind NAT once its advice is followed", async () => {
+    const peerListen = `192.0.2.1:${ports[1]}`;
+    setOptions({ peers: `n1=${peerListen}`, peerListen });
+    await expectRefusal(/--skip-check address[^]+set KV_PEER_LISTEN=0.0.0.0/);
+    machine.write("etc/quorate/quorate.env", `KV_PEER_LISTEN=0.0.0.0:${ports[1]}\n`);
+    expect(await machine.install({ skipCheck: "address" })).toContain("n1 is running");
   });
 
   test("gives a coordinator-only node neither data nor workers", async () => {
