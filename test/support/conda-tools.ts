@@ -8,11 +8,13 @@ import { PROJECT } from "./project.ts";
 const VERSIONS = {
   "docker-compose": "5.5.1",
   etcd: "3.4.16",
+  "go-nocgo": "1.26.3",
   jaeger: "1.31.0",
   k6: "1.2.3",
   "kubernetes-client": "1.34.3",
   "kubernetes-helm": "4.2.0",
   "kubernetes-server": "1.34.3",
+  python: "3.13.16",
   "redis-server": "8.8.0",
 } as const;
 

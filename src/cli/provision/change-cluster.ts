@@ -9,12 +9,14 @@ import { examine } from "../status/examine.ts";
 import { DAYS_DEFAULT, issueCertificates, serversOf, type Server } from "./certificates.ts";
 import { FILES, PRIVATE, type ClusterDirectory } from "./cluster-directory.ts";
 import {
+  asPeer,
   checkNodes,
   endpointOf,
   isMember,
   jsonText,
   readInventory,
   type Inventory,
+  type Peer,
 } from "./inventory.ts";
 import { checkProfile, saveProfile } from "./operator-profile.ts";
 import { writeServiceConfigs } from "./service-configs.ts";
@@ -96,12 +98,19 @@ async function withCurrentMembers(before: Inventory, context: Context): Promise<
   // A ready node has a current configuration. Any other may be outdated, or know only its own --peers.
   const status = reports.find(({ state }) => state === "ready")?.status;
   if (!status) {
-    const ids = before.members.map(({ id }) => id).join(", ");
+    // Without a quorum, a surviving member still knows which nodes have joined.
+    const reported = reports.flatMap(({ status: one }) =>
+      one && isMember(before, one.node) ? one.members : [],
+    );
+    const hasJoined = ({ id }: Peer): boolean =>
+      !isMember(before, id) && reported.some((one) => one.id === id);
+    const members = [...before.members, ...before.nodes.flatMap(asPeer).filter(hasJoined)];
+    const ids = members.map(({ id }) => id).join(", ");
     const cause = reports.find(({ state }) => state !== "unreachable") ?? reports[0];
     await output.warn(
-      `assuming that the members are still ${ids}, because no node reported them (${cause?.endpoint}: ${cause?.reason ?? "not ready"})`,
+      `assuming that the members are ${ids}, because no node confirmed them (${cause?.endpoint}: ${cause?.reason ?? "not ready"})`,
     );
-    return before;
+    return { ...before, members };
   }
   const members = status.members.map(({ id, zone, peerAddress }) => ({
     id,

@@ -38,6 +38,12 @@ export function ineffectiveFlags(command: Command, env: Env): string | undefined
       "`kv help serve` lists the options of a node, such as --tls-cert.",
     );
   }
+  if (path === "init" || group === "cert") {
+    const ineffective = typed(path === "init" ? ["endpoints", ...FOR_TLS] : CONNECTION);
+    return ineffective === ""
+      ? undefined
+      : `${ineffective} has no effect on \`kv ${path}\`, which uses the nodes in DIR`;
+  }
   if (group === "profile") {
     const ineffective = typed(name === "save" ? ["profile"] : CONNECTION);
     return ineffective === "" ? undefined : `${ineffective} has no effect on \`kv ${path}\``;

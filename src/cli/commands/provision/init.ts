@@ -11,6 +11,7 @@ import { installStep, stepsText } from "../../provision/install-steps.ts";
 import { newNodes, replacement, without, type NodeFlags } from "../../provision/inventory-edits.ts";
 import {
   asPeer,
+  checkNodes,
   isMember,
   peerText,
   type Inventory,
@@ -129,6 +130,7 @@ async function change(
     if (flags.forget === true) return without(inventory, texts);
     if (flags.replace === true) {
       nodes = texts.map((text) => replacement(inventory, text, flags));
+      checkNodes(nodes);
       return {
         ...inventory,
         nodes: current.nodes.map((old) => nodes.find(({ id }) => id === old.id) ?? old),

@@ -1,0 +1,198 @@
+// `kv init` and `kv cert` without a running node. Later calls query the nodes, so those tests reserve loopback ports.
+import { X509Certificate } from "node:crypto";
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { beforeEach, describe, expect, test, vi } from "vitest";
+import { BUNDLE_FILES, bundleOptions, readBundle } from "../../../../src/cli/provision/bundle.ts";
+import { freePorts } from "../../../support/processes/free-ports.ts";
+import { kv, type RunOptions } from "../../../support/processes/shell.ts";
+import { temporaryFolder } from "../../../support/temporary-folder.ts";
+
+const DAY_MS = 86_400_000;
+const PROFILES = "../.config/kv/profiles.json";
+let home = "";
+let prod = "";
+beforeEach(() => {
+  home = temporaryFolder();
+  prod = join(home, "prod");
+});
+
+async function run(line: string, expected = 0, options: RunOptions = {}): Promise<string> {
+  const argv = line.split(" ").map((word) => word.replace("DIR", prod));
+  const { exitCode, stdout, stderr } = await kv(argv, { env: { HOME: home }, ...options });
+  expect({ exitCode, stderr }).toEqual({ exitCode: expected, stderr });
+  return stdout.toString() + stderr;
+}
+const read = (file: string): string => readFileSync(join(prod, file), "utf8");
+const write = (file: string, text: string): void => writeFileSync(join(prod, file), text);
+const certificate = (file: string): X509Certificate => new X509Certificate(read(file));
+const entries = (): string[] => readdirSync(prod, { recursive: true, encoding: "utf8" });
+const contents = (): Record<string, string> =>
+  Object.fromEntries(
+    entries().flatMap((file) => (statSync(join(prod, file)).isFile() ? [[file, read(file)]] : [])),
+  );
+
+test("all files are private and ignored by Git, and no bundle has the CA's key or a token", async () => {
+  await run("init DIR 192.0.2.1");
+  expect([".", ...entries()].filter((file) => statSync(join(prod, file)).mode & 0o077)).toEqual([]);
+  expect(read(".gitignore")).toMatch(/^\*$/m);
+  expect(new Set(readdirSync(join(prod, "n1")))).toEqual(new Set(Object.values(BUNDLE_FILES)));
+  for (const secret of ["ca.key", "operator.token", "prometheus.token"])
+    expect(
+      Object.values(contents()).filter((text) => text.includes(read(secret).trim())),
+    ).toHaveLength(1);
+});
+
+test("certificates name their hosts, expire on different days, and stay within 825 days", async () => {
+  await run("init DIR 2001:DB8:0::1:0 n1=192.0.2.1 KV3.example.com --names kv.example.com");
+  await run("cert renew DIR --days 820");
+  const all = ["n1", "n2", "n3"].map((id) => certificate(`${id}/node.pem`));
+  expect([
+    all[0]?.checkIP("192.0.2.1"),
+    all[1]?.checkIP("2001:db8::1:0"),
+    all[2]?.checkHost("kv3.example.com"),
+    all[2]?.checkHost("kv.example.com"),
+  ]).not.toContain(undefined);
+  expect(new Set(all.map(({ validTo }) => validTo.slice(0, 6))).size).toBe(3);
+  const { validFrom, validTo } = certificate("nginx.pem");
+  expect(Date.parse(validFrom)).toBeLessThan(Date.now() - DAY_MS / 2);
+  expect(Date.parse(validTo) - Date.parse(validFrom)).toBeLessThan(825 * DAY_MS);
+});
+
+test.for([
+  ["192.0.2.1", "192.0.2.1", 7080, 7180],
+  ["192.0.2.1:8000 --bind 0.0.0.0", "0.0.0.0", 8000, 8100],
+  ["kv1.example.com", "0.0.0.0", 7080, 7180],
+  ["[2001:db8::1]:8000:8001", "2001:db8::1", 8000, 8001],
+] as const)("the node %s listens on %s", async ([node, host, port, peerPort]) => {
+  await run(`init DIR ${node}`);
+  expect(await readBundle(join(prod, "n1"))).toMatchObject({
+    listen: { host, port },
+    peerListen: { host, port: peerPort },
+  });
+});
+
+test.for([
+  ["192.0.2.256", "'192.0.2.256' is not an IP address"],
+  ["192.0.2", "'192.0.2' is not an IP address"],
+  ["0.0.0.0", "'0.0.0.0' is not an address at which"],
+  ["https://a", "does not have the form"],
+  ["a,b", "separate nodes with spaces"],
+  ["a:70000", "'70000' is not a port"],
+  ["a A", "n1 and n2 both have the address a:7080"],
+  ["a a:7180", "the peer port of n1 and n2 both have"],
+  ["x=a x=b", "both have the name 'x'"],
+  ["secret=a", "both have the name 'secret'"],
+  ["../x=a", "is not a node id"],
+  ["127.0.0.1 a", "n2 at a could not reach n1"],
+  ["a --add", "Give the directory that `kv init` created"],
+  ["a --add --replace", "need separate calls"],
+])("`kv init prod %s` writes nothing, and says: %s", async ([args, message]) => {
+  expect(await run(`init DIR ${args}`, 2)).toContain(message);
+  expect(readdirSync(home)).toEqual([]);
+});
+
+test("an interrupted first call leaves nothing", async () => {
+  await run("init DIR 192.0.2.1", 1, { signal: AbortSignal.abort() });
+  expect(readdirSync(home)).toEqual([]);
+});
+
+test("another cluster's profile is kept, and stays the default", async () => {
+  await run("profile save prod -b carts");
+  await run("profile use prod");
+  expect(await run("init DIR 192.0.2.1", 2)).toContain("the profile 'prod' already exists");
+  expect(await run("init DIR 192.0.2.1 --profile new")).toContain("kv --profile new status");
+});
+
+test("a renewal changes only certificates, and an old CA stays compatible with the renewed one", async () => {
+  const now = vi.spyOn(Date, "now").mockReturnValue(Date.now() - 3_000 * DAY_MS);
+  await run("init DIR 192.0.2.1").finally(() => now.mockRestore());
+  const [before, oldCa] = [contents(), certificate("ca.pem")];
+  expect(await run("cert renew DIR")).toContain("The CA was renewed");
+  const changed = Object.keys(before).filter((file) => read(file) !== before[file]);
+  expect(changed.toSorted()).toEqual(["ca.pem", "n1/ca.pem", "n1/node.pem", "nginx.pem"]);
+  const leaf = certificate("n1/node.pem");
+  expect(leaf.checkIssued(oldCa) && leaf.verify(oldCa.publicKey)).toBe(true);
+  expect(await run("cert renew DIR")).not.toContain("The CA was renewed");
+});
+
+test("in a CA rotation, the new CA signs, and a deleted key is replaced", async () => {
+  await run("init DIR 192.0.2.1");
+  await run("init DIR/next 192.0.2.1");
+  const leaked = read("n1/node.key");
+  write("ca.pem", read("ca.pem") + read("next/ca.pem"));
+  write("ca.key", read("next/ca.key"));
+  rmSync(join(prod, "n1/node.key"));
+  await run("cert renew DIR");
+  expect(certificate("n1/node.pem").checkIssued(certificate("next/ca.pem"))).toBe(true);
+  expect(read("n1/ca.pem")).toBe(read("ca.pem"));
+  expect(read("n1/node.key")).not.toBe(leaked);
+});
+
+describe("a later call", () => {
+  let [first, second] = ["", ""];
+  beforeEach(async () => {
+    [first = "", second = ""] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+    await run(`init DIR n1@a=${first}:1`);
+  });
+
+  test.for([
+    ["init DIR 192.0.2.1", "already exists"],
+    ["init DIR --add n1=127.0.0.1:2", "both have the name 'n1'"],
+    ["init DIR --replace n7", "has no node 'n7'"],
+    ["init DIR --replace n1@b=127.0.0.1:2", "keeps the zone"],
+    ["init DIR --replace n1 n1=127.0.0.1:2", "both have the name 'n1'"],
+    ["init DIR --forget n1", "n1 is a member"],
+    ["serve DIR", "A bundle is one node's directory"],
+    ["serve DIR/n1 --config other.json", "both the bundle"],
+  ] as const)("`kv %s` changes nothing, and says: %s", async ([line, message]) => {
+    const before = contents();
+    expect(await run(line, 2)).toContain(message);
+    expect(contents()).toEqual(before);
+  });
+
+  test("keeps a node that has not joined out of the members' bundles, and can forget it", async () => {
+    const before = contents();
+    expect(await run(`init DIR --add ${second}:2`)).toContain(
+      "kv member add n2=127.0.0.1:2 --wait",
+    );
+    expect(read("n1/node.json")).toBe(before["n1/node.json"]);
+    await run("init DIR --forget n2");
+    expect(contents()).toMatchObject(before);
+  });
+
+  test("moves a node, and keeps what was edited by hand", async () => {
+    const edited = `${read("nginx.conf")}# mine\n`;
+    write("nginx.conf", edited);
+    write("n1/node.json", read("n1/node.json").replace("{", '{"logLevel":"warn",'));
+    write(PROFILES, read(PROFILES).replace("https:", "https://mine,https:"));
+    expect(await run(`init DIR --replace n1=${second}:2`)).toContain("nginx.conf.new");
+    expect(read("nginx.conf")).toBe(edited);
+    expect(JSON.parse(read("n1/node.json"))).toMatchObject({
+      logLevel: "warn",
+      listen: second,
+      peers: "n1@a=127.0.0.1:2",
+    });
+    expect(read(PROFILES)).toContain(`"https://mine,https://${second}"`);
+    for (const file of ["nginx.conf.new", "prometheus.yml"]) expect(read(file)).toContain(second);
+  });
+
+  test("replaces a bundle's secret only in a rotation", async () => {
+    const old = read("secret");
+    write("secret", "new");
+    expect(await run("init DIR --update", 2)).toContain("the secret in the bundle of n1 differs");
+    write("secret-former", old);
+    await run("init DIR --update");
+    expect([read("n1/secret"), read("n1/secret-former")]).toEqual(["new", old]);
+    expect((await bundleOptions(join(prod, "n1"))).has("secretFormerFile")).toBe(true);
+    rmSync(join(prod, "secret-former"));
+    await run("init DIR --update");
+    expect(existsSync(join(prod, "n1/secret-former"))).toBe(false);
+  });
+
+  test("of `kv cert show` fails for an unreachable node, and for a certificate that expires soon", async () => {
+    expect(await run("cert show DIR", 9)).toContain("cannot check n1");
+    await run("cert renew DIR --days 20");
+    expect(await run("cert show DIR", 9)).toMatch(/nginx .*expiring/);
+  });
+});
