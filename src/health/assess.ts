@@ -64,7 +64,7 @@ export function assessHealth(
   const mirrorViews = mirrorsOf(all);
   const mirrors = mirrorFindings(mirrorViews);
   const problems = [
-    ...(isStarting ? [] : effectProblems(effects, absent)),
+    ...(isStarting ? [] : effectProblems(effects, absent, newest?.access)),
     ...[...reports, ...others.flatMap(notReadyReport)]
       .filter(({ status }) => status === null || ![...unrecognised, ...shutOut].includes(status))
       .filter(({ endpoint, state }) => state !== "silent" || !unreached.has(endpoint))
@@ -144,7 +144,10 @@ function localProblems(
 
 function summaryWithoutStatus(reports: readonly EndpointReport[]): string {
   const isRefused = reports.some(({ state }) => state === "refused");
-  return isRefused ? "authentication or authorisation failed" : "no node responded";
+  if (isRefused) return "authentication or authorisation failed";
+  return reports.some(({ state }) => state === "not-ready")
+    ? "no node is ready"
+    : "no node responded";
 }
 
 function summaryOf(

@@ -1,9 +1,17 @@
 import type { BucketEffect, Problem } from "./report.ts";
 import type { Absent } from "../core/quorum/availability.ts";
 import { namesText } from "./names.ts";
+import type { ClusterStatus } from "../client/calls/cluster-status.ts";
+
+const USERS_CAVEAT =
+  " Without a majority of the members, first restart a node with --users: see docs/operate/users.md.";
 
 /** Reports unavailable buckets, one problem per group with the same symptoms. The causes are reported separately. */
-export function effectProblems(effects: readonly BucketEffect[], absent: Absent): Problem[] {
+export function effectProblems(
+  effects: readonly BucketEffect[],
+  absent: Absent,
+  access?: ClusterStatus["access"],
+): Problem[] {
   const groups = new Map<string, readonly BucketEffect[]>();
   for (const effect of effects) {
     const symptoms = `${symptomsOf(effect)} ${isReadByOne(effect)}`;
@@ -13,11 +21,12 @@ export function effectProblems(effects: readonly BucketEffect[], absent: Absent)
     const [first] = buckets;
     if (first === undefined || first.unreadable + first.unwritable === 0) return [];
     const names = namesText(buckets.map(({ bucket }) => `'${bucket}'`));
+    const caveat = access?.source === "cluster" && isReadByOne(first) ? USERS_CAVEAT : "";
     const isOne = buckets.length === 1;
     return [
       {
         what: `${isOne ? "bucket" : "buckets"} ${names} ${symptomsOf(first)}`,
-        advice: adviceOn({ ...first, bucket: isOne ? first.bucket : "BUCKET" }, absent),
+        advice: adviceOn({ ...first, bucket: isOne ? first.bucket : "BUCKET" }, absent) + caveat,
       },
     ];
   });

@@ -19,6 +19,11 @@ function problemsOf({ endpoint, state, reason, status }: EndpointReport): readon
       if (status?.access?.refusal !== undefined) return [];
       if (reason?.includes("--allow-anonymous") === true)
         return [{ what: `${endpoint} refuses all clients${why}`, advice: SAME_OPTIONS }];
+      if (reason?.includes("cannot authenticate") === true) {
+        const advice =
+          "Start the other members, and check that their peer ports can be reached. A node that is to join needs `kv member add`. Its log names each member that it cannot reach, and why.";
+        return [{ what: `${endpoint} accepts no requests${why}`, advice }];
+      }
       return [notReady({ endpoint, status, why })];
     case "refused":
       return [

@@ -4,6 +4,13 @@ import { hasCode, KvError, type ErrorCode } from "../../core/errors.ts";
 import { errorLine } from "../output/output.ts";
 import type { EndpointReport } from "../../health/report.ts";
 
+/** Why a running node may refuse to show its status. */
+const WITHHOLDING_REASONS: ReadonlySet<unknown> = new Set([
+  "unprotected",
+  "starting",
+  "no-majority",
+]);
+
 /** Queries an endpoint's readiness and status. A failure becomes part of the report; only an abort rejects. */
 export async function examine(
   client: KvClient,
@@ -27,7 +34,7 @@ export async function examine(
     if (hasCode(error, "unauthenticated", "forbidden", "certificate-untrusted")) {
       return { endpoint, state: "refused", status: null, reason: errorLine(error) };
     }
-    if (error instanceof KvError && error.data.reason === "unprotected") {
+    if (error instanceof KvError && WITHHOLDING_REASONS.has(error.data.reason)) {
       return { endpoint, state: "not-ready", status: null, reason: error.message };
     }
     if (isFromOtherServer(error)) {

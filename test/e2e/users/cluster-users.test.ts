@@ -61,7 +61,7 @@ test("a removed user is refused by members, workers, coordinator-only nodes, and
   expect(await statusOf(n3, ada)).toBe(503);
   expect(await statusOf(n3, ada, "/v1/users/export")).toBe(503);
   expect(await statusOf(n3, ada, "/metrics")).toBe(200);
-  expect((await kvAt(n3, ada)("status")).stdout.toString()).toMatch(/n1.*unreachable/);
+  expect((await kvAt(n3, ada)("status")).stdout.toString()).toMatch(/restart a node with --users/);
 
   // Its replacement has only the initial users, which include the removed one.
   await n3.kill();
@@ -69,6 +69,7 @@ test("a removed user is refused by members, workers, coordinator-only nodes, and
   n3.start();
   expect(await eventually(() => statusOf(n3, shop, "/v1/cluster"))).toBe(503);
   expect(await statusOf(n3, ada, "/v1/cluster")).toBe(503);
+  expect((await kvAt(n3, ada)("status")).stdout.toString()).toContain("Start the other members");
   n1.start();
   n2.start();
   const seen = new Set<number>();
