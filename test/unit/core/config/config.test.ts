@@ -59,10 +59,10 @@ const SAMPLES: Partial<Record<OptionName, Sample>> = {
   tlsKey: { good: "/etc/tls.key", bad: "" },
   tlsCa: { good: "/etc/ca.crt", bad: "" },
   users: { good: "/etc/quorate/users.json", bad: "" },
+  initialUsers: { good: "/etc/quorate/users.json", bad: "" },
   mirrorTokens: { good: "/etc/quorate/mirror-tokens.json", bad: "" },
   mirrorCa: { good: "/etc/west-ca.crt", bad: "" },
   mirrorClientCa: { good: "/etc/west-ca.crt", bad: "" },
-  initialUsers: { good: "/etc/initial-users.json", bad: "" },
   allowAnonymous: { good: "true", bad: "yes" },
   mirrorProxy: { good: "env", bad: "on" },
   console: { good: "off", bad: "false" },
@@ -153,7 +153,13 @@ describe("option sources", () => {
 
   test.each(OPTION_NAMES)("%s can be set by flag, environment variable or file", (name) => {
     const { good } = sampleOf(name);
-    const needsSecret = ["users", "tlsClients", "secretFormer", "secretFormerFile"].includes(name);
+    const needsSecret = [
+      "users",
+      "initialUsers",
+      "tlsClients",
+      "secretFormer",
+      "secretFormerFile",
+    ].includes(name);
     const secret: OptionValues = needsSecret ? { secretFile: "f" } : {};
     // A coordinator-only node has no data directory and is not in the peer list.
     const required = name === "role" ? { peers: PEERS } : REQUIRED;
