@@ -8,7 +8,8 @@ import type { NodeProcess, NodeProcessOptions } from "./node-process.ts";
 import { STOP_TIMEOUT_MS } from "./occupied.ts";
 import { SupervisedNode, notifyAll } from "./supervised-node.ts";
 
-const READY_TIMEOUT_MS = 30_000;
+/** Only ends a hang. Under emulation on a busy machine, three nodes can take two minutes. */
+const READY_TIMEOUT_MS = 180_000;
 const POLL_MS = 100;
 const POLL_TIMEOUT_MS = 1_000;
 
