@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { createSecureContext } from "node:tls";
 import { messageOf } from "../../core/errors.ts";
 import { shellWord } from "../output/quoting.ts";
+import { ROTATION_COMPLETE } from "../../core/config/config.ts";
 import { BUNDLE_FILES, FORMER_SECRET_FILE, readCertificate } from "../provision/bundle.ts";
 import { parseConfigFile } from "../serve-options.ts";
 import { ifPresent, textOf, type Installation } from "./installation.ts";
@@ -101,9 +102,9 @@ export function* checkSecret({ machine, source }: Installation): Generator<strin
   const secretsIn = (folder: string): readonly (string | undefined)[] =>
     [BUNDLE_FILES.secretFile, FORMER_SECRET_FILE].map((name) => textOf(folder, name)?.trim());
   const [installed, installedFormer] = secretsIn(join(machine.root, CONFIG_FOLDER));
-  const [secret, former] = secretsIn(source);
+  const [secret, former = ROTATION_COMPLETE] = secretsIn(source);
   if (installed === undefined || installed === former) return;
-  if (secret !== installed || (former !== undefined && former !== installedFormer))
+  if (secret !== installed || (former !== ROTATION_COMPLETE && former !== installedFormer))
     yield `The bundle's secrets are not those in ${CONFIG_FOLDER}, nor their next rotation. Use a bundle with the current secret.`;
 }
 

@@ -18,7 +18,7 @@ export const BUNDLE_FILES = {
   initialUsers: "initial-users.json",
 } as const;
 
-/** A bundle has this file only while the cluster's secret is being rotated. */
+/** A bundle gets this file with the first rotation of the cluster's secret. */
 export const FORMER_SECRET_FILE = "secret-former";
 
 export interface Bundle extends Pick<Config, "id" | "role" | "clusterId" | "listen"> {

@@ -1,7 +1,7 @@
-import { rm } from "node:fs/promises";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { addressText } from "../../core/address.ts";
+import { ROTATION_COMPLETE } from "../../core/config/config.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { parseConfigFile } from "../serve-options.ts";
 import { BUNDLE_FILES } from "./bundle.ts";
@@ -44,7 +44,10 @@ export async function writeBundles(
   for (const node of inventory.nodes) {
     for (const name of shared)
       await directory.write(join(node.id, name), await directory.read(name));
-    if (!isRotating) await rm(directory.pathOf(join(node.id, FILES.formerSecret)), { force: true });
+    // Overwritten rather than deleted: `scp -r` onto an earlier copy of the bundle would leave the old secret in use.
+    const former = join(node.id, FILES.formerSecret);
+    if (!isRotating && directory.has(former))
+      await directory.write(former, `${ROTATION_COMPLETE}\n`);
     const file = join(node.id, BUNDLE_FILES.config);
     const kept = parseConfigFile(
       (await directory.readOptional(file)) ?? "{}",

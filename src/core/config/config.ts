@@ -39,6 +39,8 @@ const MiB = 1024 * 1024;
 
 /** The value of --secret-former that means that there was no secret. */
 export const NO_SECRET = "none";
+/** Takes the place of the previous secret in a bundle. It is never accepted as a secret. */
+export const ROTATION_COMPLETE = "# The rotation of the secret is complete.";
 
 /**
  * A node's options. The flag (`--peer-listen`), variable (`KV_PEER_LISTEN`), configuration file key (`peerListen`),

@@ -1,6 +1,6 @@
 import { readFile } from "node:fs/promises";
 import { ClusterSecret } from "../../core/access/cluster-secret.ts";
-import { flagOf, NO_SECRET, type Config } from "../../core/config/config.ts";
+import { flagOf, NO_SECRET, ROTATION_COMPLETE, type Config } from "../../core/config/config.ts";
 import { KvError } from "../../core/errors.ts";
 
 type Options = Pick<Config, "secret" | "secretFile" | "secretFormer" | "secretFormerFile">;
@@ -12,7 +12,9 @@ type Options = Pick<Config, "secret" | "secretFile" | "secretFormer" | "secretFo
 export async function openSecret(options: Options): Promise<ClusterSecret> {
   const current = options.secret ?? (await textOf(options, "secretFile"));
   const previous = options.secretFormer ?? (await textOf(options, "secretFormerFile"));
-  if (previous === undefined) return new ClusterSecret(current);
+  if (current === ROTATION_COMPLETE)
+    throw new KvError("option-invalid", `${flagOf("secretFile")} has a comment, not a secret`);
+  if (previous === undefined || previous === ROTATION_COMPLETE) return new ClusterSecret(current);
   if (previous === current) {
     const detail = `${flagOf("secretFormer")} is the same as ${flagOf("secret")}: set the first to the previous secret and the second to the new one`;
     throw new KvError("option-invalid", detail);

@@ -4,6 +4,7 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { ROTATION_COMPLETE } from "../../../../src/core/config/config.ts";
 import type { InstallOptions } from "../../../../src/cli/install/install.ts";
 import { UNIT_FILE } from "../../../../src/cli/install/unit.ts";
 import { needs } from "../../../support/needs.ts";
@@ -111,6 +112,14 @@ describe.skipIf(!needs("openssl"))("kv install", () => {
     expect(await machine.install()).toContain("remove /etc/quorate/secret-former");
     setSecrets("second", "first");
     await expectRefusal(/secrets are not those/);
+  });
+
+  test("ends a rotation with an overwritten former secret", async () => {
+    setSecrets("second", "first");
+    await machine.install();
+    setSecrets("second", ROTATION_COMPLETE);
+    expect(await machine.install()).toContain("systemctl restart");
+    expect(machine.read("etc/quorate/secret-former")).toBe(ROTATION_COMPLETE);
   });
 
   test("reports all of a machine's problems at once", async () => {

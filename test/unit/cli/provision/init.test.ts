@@ -1,9 +1,11 @@
 // `kv init` and `kv cert` without a running node. Later calls query the nodes, so those tests reserve loopback ports.
 import { X509Certificate } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { BUNDLE_FILES, bundleOptions, readBundle } from "../../../../src/cli/provision/bundle.ts";
+import { parseServeOptions } from "../../../../src/cli/serve-options.ts";
+import { openSecret } from "../../../../src/node/io/open-secret.ts";
 import { freePorts } from "../../../support/processes/free-ports.ts";
 import { kv, type RunOptions } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
@@ -185,9 +187,18 @@ describe("a later call", () => {
     await run("init DIR --update");
     expect([read("n1/secret"), read("n1/secret-former")]).toEqual(["new", old]);
     expect((await bundleOptions(join(prod, "n1"))).has("secretFormerFile")).toBe(true);
+    const copy = join(prod, "../copy");
+    cpSync(join(prod, "n1"), copy, { recursive: true });
     rmSync(join(prod, "secret-former"));
     await run("init DIR --update");
-    expect(existsSync(join(prod, "n1/secret-former"))).toBe(false);
+    // Like `scp -r`, this merges into the earlier copy.
+    cpSync(join(prod, "n1"), copy, { recursive: true });
+    const options = parseServeOptions({
+      flags: new Map(),
+      env: {},
+      file: await bundleOptions(copy),
+    });
+    expect((await openSecret(options)).accepted).toEqual(["new"]);
   });
 
   test("of `kv cert show` fails for an unreachable node, and for a certificate that expires soon", async () => {
