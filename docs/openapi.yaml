@@ -4223,6 +4223,7 @@ components:
                 Whether the node uses the cluster's users, or a `--users` file with the same or other ones. Absent if
                 the cluster has none.
               enum: [cluster, same-file, other-file]
+            lacksSecret: { type: boolean, description: The node accepts peers without a secret. }
             hasMirrorTokens: { type: boolean }
             refusal: { type: string, description: Why the node refuses all clients. }
         epoch: { $ref: "#/components/schemas/Epoch" }

@@ -146,7 +146,8 @@ export async function startNode(
   opened = node;
   const log = users === undefined ? telemetry.log : undefined;
   const clusterUsers = new ClusterUsers(initialUsers, { ...resources, node, log });
-  const seeder = initialUsers && createSeeder(initialUsers, node, telemetry.log);
+  // The gate records the first users at once, even if no request follows.
+  node.watchConfig(() => void gate.refusal());
   telemetry.onScrape(() => showState(node, telemetry));
   if (storage !== undefined) telemetry.onScrape(() => showLevelStats(storage.stats(), telemetry));
   let draining = false;
@@ -174,6 +175,7 @@ export async function startNode(
   node.reports.open(() => ownReport(view, traffic.recent, processOf(config, node, resources)));
   for (const watched of [certificates, credentials, users, mirrorLink]) watched?.watch();
   traffic.start();
+  const seeder = initialUsers && createSeeder(initialUsers, node, view, telemetry.log);
   seeder?.start();
   if (storage !== undefined) priority.start();
   telemetry.log.info({ listen: api.address, usersFile: config.users }, "node is ready");
@@ -227,12 +229,13 @@ function stopForStorage(
 function accessOf(
   { mirrorTokens, tlsClients }: Config,
   { gate, users }: ProcessResources,
-  { mark }: ClusterUsers,
+  { hasSecret, mark }: ClusterUsers,
 ): AccessView {
   const access: AccessView = {
     clients: tlsClients,
     users: users?.mark ?? mark,
     refusal: gate?.refusal(),
+    ...(!hasSecret && { lacksSecret: true }),
     ...(mirrorTokens !== undefined && { hasMirrorTokens: true }),
   };
   if (mark === undefined) return access;

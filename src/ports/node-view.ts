@@ -85,6 +85,8 @@ export interface AccessView {
   readonly source?: "cluster" | "same-file" | "other-file" | undefined;
   /** Set if the node has `--mirror-tokens`, which shows that another site has users. */
   readonly hasMirrorTokens?: true;
+  /** Set if the node accepts peers without a secret. */
+  readonly lacksSecret?: true;
   /** Set while the node refuses all clients, because its authentication is weaker than its cluster's. */
   readonly refusal?: string | undefined;
 }

@@ -104,6 +104,8 @@ export interface RequestArrival {
   readonly isAbandoned?: boolean;
   /** Waits until `isAbandoned` is up to date. @returns undefined unless the request was held up */
   awaitClose?(): Promise<void> | undefined;
+  /** Why its client may no longer make it, because the users changed while it waited. */
+  denial?(): KvError | undefined;
 }
 
 export type SentRequest = Pick<WriteRequest, "arrival" | "bucket" | "sentAfter">;

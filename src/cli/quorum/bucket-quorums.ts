@@ -30,7 +30,7 @@ export interface BucketQuorums {
   readonly w: number;
   readonly coordinator: string;
   /** Why the coordinator rejects all requests; null if it does not. */
-  readonly clockProblem: string | null;
+  readonly refusal: string | null;
   readonly request: QuorumRequest;
   readonly conditions: Conditions;
   /** By partition. */
@@ -68,15 +68,20 @@ export function bucketQuorums(view: ClusterView, request: QuorumRequest): Bucket
     throw new CliError(EXIT.usage, `--${name} ${choice} is above N=${n} of bucket '${bucket}'`);
   }
   const properties = { ...newBucket({}, n), n, r, w, next, transition };
+  const hasMajority = !isInMinority(status, layout, absent);
+  const usersProblem =
+    !hasMajority && status.access?.source === "cluster"
+      ? "it cannot authenticate anyone without a majority of the members"
+      : null;
   return {
     bucket,
     n,
     r: sizeOf(request.r, n) ?? r,
     w: sizeOf(request.w, n) ?? w,
     coordinator: status.node,
-    clockProblem: status.clockProblem,
+    refusal: status.clockProblem ?? usersProblem,
     request,
-    conditions: { mode, absent, hasMajority: !isInMinority(status, layout, absent) },
+    conditions: { mode, absent, hasMajority },
     partitions: Array.from({ length: layout.partitionCount }, (_, partition) =>
       layout.replicaSet(partition, properties),
     ),
@@ -84,12 +89,12 @@ export function bucketQuorums(view: ClusterView, request: QuorumRequest): Bucket
 }
 
 export function obstaclesOf(
-  { clockProblem, coordinator, request }: BucketQuorums,
+  { coordinator, refusal, request }: BucketQuorums,
   replicas: ReplicaSet,
   conditions: Conditions,
 ): Obstacles {
-  if (clockProblem !== null) {
-    const reason = `${coordinator} coordinates no requests: ${clockProblem}`;
+  if (refusal !== null) {
+    const reason = `${coordinator} coordinates no requests: ${refusal}`;
     return { read: reason, write: reason };
   }
   const chosenR = sizeOf(request.r, replicas.n);

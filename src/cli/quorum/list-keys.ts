@@ -6,8 +6,8 @@ import type { BucketQuorums } from "./bucket-quorums.ts";
 
 /** The most replicas per partition that a listing can query now; undefined if no listing can succeed. */
 export function listingQuorum(quorums: BucketQuorums): number | undefined {
-  const { clockProblem, conditions, n, partitions, r } = quorums;
-  if (clockProblem !== null) return undefined;
+  const { conditions, n, partitions, r, refusal } = quorums;
+  if (refusal !== null) return undefined;
   const sizes = hasProperty(conditions.mode, "r")
     ? Array.from({ length: n }, (_, fewer) => n - fewer)
     : [r];

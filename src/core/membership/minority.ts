@@ -18,16 +18,21 @@ export type Reachability = "reached" | "ended" | "lost";
  * isolated, and none can serve most requests.
  *
  * @param isMember false for a coordinator-only node, which does not count itself
+ * @param hasUsers the cluster stores users, so that even weak quorums need a majority
  */
 export function isInMinority(
   reachabilities: readonly Reachability[],
   buckets: Iterable<Pick<BucketProperties, "n" | "r" | "w">>,
-  { isMember = true }: { readonly isMember?: boolean } = {},
+  {
+    isMember = true,
+    hasUsers = false,
+  }: { readonly isMember?: boolean; readonly hasUsers?: boolean } = {},
 ): boolean {
   const reachedPeers = reachabilities.filter((reachability) => reachability === "reached").length;
   const reached = isMember ? reachedPeers + 1 : reachedPeers;
   const lost = reachabilities.filter((reachability) => reachability === "lost").length;
   if (lost <= reached) return false;
+  if (hasUsers) return true;
   // Assume the worst key of each bucket: all lost and ended members are among its N replicas. A write also needs
   // `queryQuorumMin` replicas, for the query of the key's newest timestamp.
   const unreached = reachabilities.length - reachedPeers;

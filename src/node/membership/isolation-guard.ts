@@ -19,12 +19,17 @@ export class IsolationGuard {
   readonly #modules: MonitoredModules;
   /** False on a coordinator-only node. */
   readonly #isMember: boolean;
+  readonly #hasUsersFile: boolean;
   #inMinoritySince: Instant | undefined;
   #problem: string | undefined;
   #isRemoved = false;
 
-  constructor({ role }: Pick<Config, "role">, modules: MonitoredModules) {
+  constructor(
+    { role, users }: Pick<Config, "role"> & Partial<Pick<Config, "users">>,
+    modules: MonitoredModules,
+  ) {
     this.#isMember = role === "member";
+    this.#hasUsersFile = users !== undefined;
     this.#modules = modules;
   }
 
@@ -57,7 +62,7 @@ export class IsolationGuard {
   evaluate({ wasPaused }: { readonly wasPaused: boolean }): void {
     const { clock, clusterConfig, monitor, self, telemetry } = this.#modules;
     const isMember = this.#isMember;
-    const { buckets, layout } = clusterConfig();
+    const { access, buckets, layout } = clusterConfig();
     const states = layout.others(self).map((peer) => [peer, monitor.stateOf(peer)] as const);
     const reportingRemoval = states.filter(
       ([, state]) => state.kind === "unreachable" && isRemovalOf(self, state.reason),
@@ -65,7 +70,12 @@ export class IsolationGuard {
     this.#isRemoved = reportingRemoval.length > 0 && 2 * reportingRemoval.length >= states.length;
     const reachabilities = states.map(([, state]) => reachabilityOf(state));
     const now = clock.now();
-    if (!isInMinority(reachabilities, buckets.values(), { isMember }))
+    if (
+      !isInMinority(reachabilities, buckets.values(), {
+        isMember,
+        hasUsers: access !== undefined && !this.#hasUsersFile,
+      })
+    )
       this.#inMinoritySince = undefined;
     else if (this.#inMinoritySince === undefined || wasPaused) this.#inMinoritySince = now;
     const wasIsolated = this.#problem !== undefined;

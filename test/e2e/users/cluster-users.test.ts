@@ -1,4 +1,5 @@
-import { readFile, rm } from "node:fs/promises";
+import { readdir, readFile, rm } from "node:fs/promises";
+import { join } from "node:path";
 import { expect, test } from "vitest";
 import { eventually } from "../../support/eventually.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
@@ -125,4 +126,48 @@ test("an open cluster gets its first users, keeps an operator, and has a way bac
   await n1.stop();
   n1.start({ env: { KV_SECRET: undefined } });
   expect((await n1.ended()).code).toBe(2);
+});
+
+test("a node that has lost its users neither opens nor revives the initial ones", async () => {
+  const { ada, file } = await usersFile();
+  await using cluster = await startCluster({ nodes: 1, nodeOptions: { drainNoticeMs: "0" } });
+  const n1 = cluster.node("n1");
+  const statusAfter = async (...flags: string[]) => {
+    await n1.stop();
+    n1.start({ flags });
+    return eventually(() => statusOf(n1, ada, "/v1/users"));
+  };
+  await printed(kvAt(n1, ada)(`user import ${file} --enable`));
+  await n1.stop();
+  for (const name of await readdir(n1.data))
+    if (name !== "authentication") await rm(join(n1.data, name), { recursive: true });
+  expect(await statusAfter("--users", file)).toBe(200);
+  expect(await statusAfter("--initial-users", file)).toBe(503);
+  expect(await statusAfter()).toBe(503);
+  expect((await kvAt(n1, ada)("status")).stdout.toString()).toContain("kv user import");
+  await statusAfter("--users", file);
+  await printed(kvAt(n1, ada)(`user import ${file}`));
+  expect([await statusAfter(), await statusOf(n1)]).toEqual([200, 401]);
+});
+
+test("one node cannot give users to members that are open or accept peers without a secret", async () => {
+  const { ada, file } = await usersFile();
+  await using cluster = await startCluster({
+    nodes: 1,
+    coordinators: 1,
+    nodeOptions: { drainNoticeMs: "0" },
+  });
+  const [n1, c1] = [cluster.node("n1"), cluster.node("c1")];
+  const run = kvAt(c1, ada);
+  c1.start({ flags: ["--initial-users", file] });
+  await eventually(async () => expect(c1.log()).toContain("the initial users"));
+  expect(await run("user add a --role reader")).toMatchObject(exitWith(4, "--enable"));
+  expect(await statusOf(n1)).toBe(404);
+  await n1.stop();
+  n1.start({ flags: ["--secret-former", "none"] });
+  await eventually(async () =>
+    expect(await run("user add a --role reader --enable")).toMatchObject(
+      exitWith(4, "peer port of n1"),
+    ),
+  );
 });

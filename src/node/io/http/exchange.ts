@@ -217,6 +217,16 @@ export class Exchange {
     return this.hasClientClosed && this.delay.isHeldUp;
   }
 
+  denial(): KvError | undefined {
+    try {
+      this.access.recheckAll();
+      return undefined;
+    } catch (error) {
+      if (error instanceof KvError) return error;
+      throw error;
+    }
+  }
+
   awaitClose(): Promise<void> | undefined {
     return this.delay.awaitClose();
   }

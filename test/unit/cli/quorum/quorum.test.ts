@@ -21,6 +21,7 @@ type State = "up" | "down" | "hung" | "read-only" | "resyncing";
 type StoredVersion = 1 | 2 | "deleted" | "nothing";
 
 interface FakeCluster {
+  readonly access?: ClusterStatus["access"];
   /** The states of n1, n2 and n3. A resyncing node accepts writes, but serves no reads. */
   readonly states?: readonly State[];
   readonly bucket?: { readonly mode?: string; readonly r?: number; readonly w?: number };
@@ -30,11 +31,12 @@ interface FakeCluster {
   readonly reads?: readonly object[];
 }
 
-function status(node: string, { bucket, states = [] }: FakeCluster): ClusterStatus {
+function status(node: string, { access, bucket, states = [] }: FakeCluster): ClusterStatus {
   const state = states[IDS.indexOf(node)];
   const sizes = { mode: "lww", n: 3, r: 2, w: 2, ...bucket };
   const defaults = statusOf(node);
   return statusOf(node, {
+    ...(access && { access }),
     version: "0.6.0",
     upgrade: { release: "0.6.0", final: "0.6.0", identity: "i", awaited: null, finalAt: null },
     epochHash: epochHashText(epoch),
@@ -262,4 +264,11 @@ test.for<[string, string, number, string]>([
 test("kv test quorum exits with 8 if no endpoint responds", async () => {
   await using node = await FakeNode.open(() => "reset");
   expect((await kv(["test", "quorum", "-e", node.url])).exitCode).toBe(8);
+});
+
+test("with the cluster's users, a minority cannot meet even weak quorums", async () => {
+  const access = { clients: "any", users: "0a1b", source: "cluster" };
+  const result = await runQuorum({ access, states: ["up", "down", "down"] }, "-r", "1", "-w", "1");
+  expect(result.exitCode).toBe(5);
+  expect(result.stdout).toContain("cannot authenticate");
 });

@@ -31,3 +31,10 @@ test("a partitioned node is not treated as a minority if every bucket has R=W=1"
   expect(isInMinority(reachabilityOf("ll"), [quorumsOfOne])).toBe(false);
   expect(isInMinority(reachabilityOf("ll"), [quorumsOfOne, MAJORITY_QUORUMS])).toBe(true);
 });
+
+test("with the cluster's users, weak quorums do not keep a partitioned node in service", () => {
+  const weak = [{ n: 3, r: 1, w: 1 }];
+  expect(isInMinority(["lost", "lost"], weak)).toBe(false);
+  expect(isInMinority(["lost", "lost"], weak, { hasUsers: true })).toBe(true);
+  expect(isInMinority(["ended", "ended"], weak, { hasUsers: true })).toBe(false);
+});

@@ -24,6 +24,8 @@ interface GatedNode extends Pick<NodeView, "clusterConfig" | "member"> {
 const FILE = "authentication";
 /** No misconfiguration: it ends when the node gets the cluster configuration. */
 const AWAITS_USERS = "this node has not received the cluster's users yet";
+const LOST_USERS =
+  "the cluster had users, but this node's configuration has lost them: restart it with --users FILE, run `kv user import FILE`, and restart it without the option";
 
 /**
  * Keeps a node from serving clients with weaker authentication than its cluster's: any one node gives access to all
@@ -34,6 +36,7 @@ const AWAITS_USERS = "this node has not received the cluster's users yet";
  * - A member records what it has used or seen. If it restarts with less, it must hear from every member before it opens.
  * - An open member stays open, also across restarts, so that authentication can be enabled node by node. An open
  *   coordinator-only node closes when all members that it reaches are stricter.
+ * - A cluster's users are permanent. A node that knows of them but lacks them, as after a salvage, needs `--users`.
  */
 export class AccessGate {
   /** What the node's options require. */
@@ -44,6 +47,7 @@ export class AccessGate {
   #node: GatedNode | undefined;
   /** The strongest authentication that this node has used or seen since it last opened. */
   #required: Authentication = "none";
+  #hadUsersAtStart = false;
   #isOpen = false;
   #logged: string | undefined;
 
@@ -56,7 +60,13 @@ export class AccessGate {
   }
 
   get own(): Authentication {
-    return this.#node?.clusterConfig.access === undefined ? this.#configured : "cluster-users";
+    const hasUsers = this.#hadUsersAtStart || this.#node?.clusterConfig.access !== undefined;
+    return hasUsers ? "cluster-users" : this.#configured;
+  }
+
+  /** The cluster has stored users, but this node's configuration has none. Its initial users may be revoked. */
+  get lacksUsers(): boolean {
+    return this.#required === "cluster-users" && this.#node?.clusterConfig.access === undefined;
   }
 
   /** Call it as soon as the node is open, before any handshake can end. */
@@ -64,6 +74,7 @@ export class AccessGate {
     const file = this.#file;
     if (file !== undefined && existsSync(file))
       this.#required = parseAuthentication(readFileSync(file, "utf8")) ?? "users";
+    this.#hadUsersAtStart = this.#required === "cluster-users";
     this.#node = node;
     this.refusal();
   }
@@ -73,6 +84,7 @@ export class AccessGate {
     // The node may have got its configuration since the last call, which opens it.
     this.refusal();
     if (its !== undefined) this.#reported.set(peer, its);
+    if (its === "cluster-users") this.#record(its);
     const reason = this.refusal();
     if (reason !== undefined && reason !== this.#logged && reason !== AWAITS_USERS)
       this.#log.error({ reason }, "the node refuses all clients");
@@ -83,6 +95,10 @@ export class AccessGate {
   refusal(): string | undefined {
     const node = this.#node;
     if (node === undefined) return undefined;
+    if (this.lacksUsers) {
+      if (this.#options.users !== undefined) return undefined;
+      return this.#hadUsersAtStart && node.hasClusterConfig ? LOST_USERS : AWAITS_USERS;
+    }
     if (isStronger(this.own, "certificates") || this.#options.allowAnonymous) {
       this.#record(this.own);
       return undefined;
@@ -139,7 +155,6 @@ function isStronger(one: Authentication | undefined, other: Authentication): boo
 }
 
 function refusalText(required: Authentication, evidence: string): string {
-  if (required === "cluster-users") return AWAITS_USERS;
   const option = required === "users" ? "--users" : "--tls-clients verified";
   return `this node lacks ${option}, ${evidence}: restart it with that option, or with --allow-anonymous true if that is intended`;
 }

@@ -4,6 +4,7 @@ import { KvError } from "../../../../core/errors.ts";
 import type { Logger } from "../../../../ports/telemetry.ts";
 import type { ServedNode } from "../../../served-node.ts";
 import type { RequestHead } from "../request/request-head.ts";
+import type { AccessGate } from "./access-gate.ts";
 import { UserIndex, type Authenticator } from "./user-index.ts";
 
 /** Routes whose GET returns no keys, values or users, and which operators need most when the majority is gone. */
@@ -24,6 +25,7 @@ interface ClusterUsersModules {
     | "hasClusterConfig"
     | "watchConfig"
   >;
+  readonly gate?: Pick<AccessGate, "lacksUsers">;
   readonly secret: ClusterSecret;
   /** undefined if this process writes no audit lines for the cluster's users. */
   readonly log: Logger | undefined;
@@ -92,10 +94,14 @@ export class ClusterUsers implements Authenticator {
 
   isCurrent(user: User): boolean {
     const index = this.#index;
-    return index === undefined || (index.isCurrent(user) && this.#modules.node.canCoordinate);
+    if (index === undefined) return user === ANYBODY;
+    return index.isCurrent(user) && this.#modules.node.canCoordinate;
   }
 
   get #index(): UserIndex | undefined {
+    const { gate, node } = this.#modules;
+    // Every client is then `ANYBODY`, whom the gate refuses.
+    if (gate?.lacksUsers === true && node.hasClusterConfig) return undefined;
     return this.#stored ?? this.#initial;
   }
 

@@ -22,6 +22,8 @@ export interface RequestAccess {
    * @param permission by default, the one that was authorized last
    */
   recheck(permission?: Permission): void;
+  /** Repeats the checks of all that was authorized, such as each key of a transaction. */
+  recheckAll(): void;
   /** Counts operations against the user's rate limit. @throws KvError `rate-limited` */
   charge(operations: number, allowance?: Allowance): void;
   /** Counts the work of a listing that has run, which delays the user's next listings. */
@@ -33,6 +35,7 @@ export const OPEN_ACCESS: RequestAccess = {
   user: ANYBODY,
   authorize: () => {},
   recheck: () => {},
+  recheckAll: () => {},
   charge: () => {},
   surcharge: () => {},
 };
@@ -54,13 +57,16 @@ export class UserAccess implements RequestAccess {
   readonly #audited: AuditedRequest;
   readonly #modules: UserAccessModules;
   #user: User;
-  #permission: Permission | undefined;
+  readonly #permissions: Permission[] = [];
+  /** The user who is known to have all `#permissions`. */
+  #permitted: User;
 
   /** @throws KvError `unauthenticated` */
   constructor(audited: AuditedRequest, modules: UserAccessModules) {
     this.#audited = audited;
     this.#modules = modules;
     this.#user = this.#check(undefined, undefined);
+    this.#permitted = this.#user;
   }
 
   get user(): User {
@@ -69,13 +75,20 @@ export class UserAccess implements RequestAccess {
 
   authorize(permission: Permission): void {
     this.recheck(permission);
-    this.#permission = permission;
+    this.#permissions.push(permission);
     if (this.#user.role === "operator" && this.#user !== ANYBODY)
       this.#modules.audit.allowed(this.#audited, this.#user, permission);
   }
 
-  recheck(permission: Permission | undefined = this.#permission): void {
+  recheck(permission: Permission | undefined = this.#permissions.at(-1)): void {
     this.#user = this.#check(this.#user, permission);
+  }
+
+  recheckAll(): void {
+    this.#user = this.#check(this.#user, undefined);
+    if (this.#user === this.#permitted) return;
+    for (const permission of this.#permissions) this.recheck(permission);
+    this.#permitted = this.#user;
   }
 
   charge(operations: number, allowance: Allowance = "general"): void {

@@ -29,6 +29,7 @@ export async function changeConfig(
   // A request that waited in a paused node may have been meant for an earlier bucket of the same name.
   if (requested.kind === "put" || requested.kind === "remove")
     await operations.checkNotDelayed({ bucket: requested.name, sentAfter, arrival: exchange });
+  access.recheck();
   const clusterConfig = await change(requested, timeoutMs);
   const auditLine = {
     audit: "config-changed",

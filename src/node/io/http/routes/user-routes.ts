@@ -10,7 +10,8 @@ import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
 import { KvError } from "../../../../core/errors.ts";
 import { isFinal, notFinal } from "../../../../core/layout/finalisation.ts";
 import { FEATURES } from "../../../../core/releases/features.ts";
-import { isUnresponsive, type NodeView } from "../../../../ports/node-view.ts";
+import type { NodeView } from "../../../../ports/node-view.ts";
+import { checkMemberAccess } from "../access/member-access.ts";
 import type { Exchange } from "../exchange.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { asRequestError } from "../request/plan-request.ts";
@@ -64,7 +65,7 @@ async function replaceUsers(exchange: Exchange, modules: RouteModules): Promise<
   if (wanted.revision > currentUsers(modules).revision)
     throw new KvError("users-changed", `this node does not have revision ${wanted.revision}`);
   exchange.access.recheck();
-  if (view.clusterConfig.access === undefined) checkFirstUsers(body, modules);
+  if (view.clusterConfig.access === undefined) await checkFirstUsers(body, modules);
   checkStorable(wanted.users, view.access.clients);
   // Logged first, because a change that times out may still take effect, and its retry then finds no difference.
   const { access, requestId } = exchange;
@@ -74,8 +75,8 @@ async function replaceUsers(exchange: Exchange, modules: RouteModules): Promise<
   await changeConfig(exchange, modules, { requested: { kind: "users", ...wanted }, timeoutMs });
 }
 
-function checkFirstUsers(body: unknown, { clusterUsers, view }: RouteModules): void {
-  const { access, clusterConfig, upgrade } = view;
+async function checkFirstUsers(body: unknown, { clusterUsers, view }: RouteModules): Promise<void> {
+  const { clusterConfig, upgrade } = view;
   // A member of an earlier release could not decode the change. In a new cluster, the change waits for the finalisation.
   const isMixed = upgrade.releases.some(({ release }) => release !== view.version);
   if (isMixed && !isFinal(clusterConfig, FEATURES.users.since))
@@ -85,19 +86,7 @@ function checkFirstUsers(body: unknown, { clusterUsers, view }: RouteModules): v
       "users would not protect the peer ports: give the nodes a secret (--secret-file) first";
     throw new KvError("users-refused", detail);
   }
-  if (access.users !== undefined) return;
-  if (fieldsOf(body)?.get("enable") !== true) {
-    const detail =
-      'the cluster has no users yet, and with the first it permanently refuses all anonymous clients; confirm that with --enable ("enable": true)';
-    throw new KvError("users-refused", detail);
-  }
-  // A node without users serves weak quorums without a lease, so no expiry would stop one that misses this change.
-  const absent = clusterConfig.layout.members.filter(({ id }) =>
-    isUnresponsive(view.member(id).state),
-  );
-  if (absent.length === 0) return;
-  const detail = `the first users need every member, because ${absent.map(({ id }) => id).join(", ")} would stay open`;
-  throw new KvError("members-missing", detail);
+  await checkMemberAccess(view, fieldsOf(body)?.get("enable") === true);
 }
 
 /** The reachable nodes that ignore the cluster's users, because they run with `--users`. */

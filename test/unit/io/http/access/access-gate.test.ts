@@ -1,9 +1,10 @@
 import { expect, test, vi } from "vitest";
+import { checkNotAbandoned } from "../../../../../src/coordinator/admission/abandoned-writes.ts";
 import type { Authentication } from "../../../../../src/core/releases/authentication.ts";
 import { parseNodeId } from "../../../../../src/core/ids.ts";
 import { AccessGate } from "../../../../../src/node/io/http/access/access-gate.ts";
 import type { MemberView } from "../../../../../src/ports/node-view.ts";
-import type { ChangesResult } from "../../../../../src/ports/operations.ts";
+import type { ChangesResult, WriteRequest } from "../../../../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../../../../src/simulation/adapters/recording-telemetry.ts";
 import { temporaryFolder } from "../../../../support/temporary-folder.ts";
 import { fetchFrom, INITIAL_CONFIG, problemOf, startApi } from "../api.ts";
@@ -128,4 +129,20 @@ test("an open change stream ends without further data when the node closes", asy
   const text = await response.text();
   expect(text).toMatch(/page1.*unprotected/s);
   expect(text).not.toContain("page2");
+});
+
+test("an open member closes as soon as a handshake shows that it has missed the first users", () => {
+  expect(start({}).hear({ n2: "cluster-users" })).toContain("not received the cluster's users");
+});
+
+test("a write that loses access while it waits in the coordinator does not start", async () => {
+  const access = { clients: "any", users: undefined };
+  const write = async (request: WriteRequest): Promise<never> => {
+    Object.assign(access, { refusal: "closed" });
+    checkNotAbandoned(request);
+    throw new Error("the write has started");
+  };
+  const api = await startApi({ view: { access }, operations: { write } });
+  const response = await fetchFrom(api, "/v1/kv/default/k", { method: "DELETE" });
+  expect(await problemOf(response)).toMatchObject({ status: 503, outcome: "not-applied" });
 });
