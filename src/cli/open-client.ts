@@ -31,7 +31,11 @@ export async function openClient(
 export async function credentialsOf(flags: EndpointFlags): Promise<ClientCredentials> {
   const files = [flags.ca, flags.cert, flags.key, flags.tokenFile];
   const [ca, cert, key, text] = await Promise.all(files.map(textOf));
-  return { ca, cert, key, token: text?.trim() };
+  const token = text?.trim();
+  if (token !== "") return { ca, cert, key, token };
+  const advice =
+    "An operator can issue a new token. If none is left: docs/operate/users.md#regain-access";
+  throw new CliError(EXIT.usage, `the token file ${flags.tokenFile} is empty`, advice);
 }
 
 async function textOf(file: string | undefined): Promise<string | undefined> {

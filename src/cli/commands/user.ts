@@ -1,4 +1,3 @@
-import { createHash, randomBytes } from "node:crypto";
 import { InvalidArgumentError, Option, type Command } from "commander";
 import { isBucketName, type BucketName } from "../../core/ids.ts";
 import { userChanges } from "../../core/access/user-changes.ts";
@@ -10,11 +9,11 @@ import { listOf } from "../settings/table.ts";
 import { FILE_VARIABLE, NODE_VARIABLE, usersFileOf } from "../settings/users-file.ts";
 import type { Shell } from "../shell.ts";
 import { ClusterStore } from "../users/cluster-store.ts";
+import { newToken } from "../users/tokens.ts";
 import { fileStore, readUsers, type UsersEdit, type UserStore } from "../users/user-store.ts";
 import { addTimeout } from "../key-options.ts";
 
 const ENABLE_DOC = "confirm that a cluster without users will refuse anonymous clients from now on";
-const TOKEN_BYTES = 32;
 
 interface FileFlags {
   readonly users?: string;
@@ -59,35 +58,12 @@ function storeOf(command: Command, output: Output, { env, signal }: Shell): User
   const file = usersFileOf(command, env);
   if (file === undefined) return new ClusterStore(command, output, signal);
   // A script's unset variable must not turn the edit of a file into a change of the cluster.
-  if (file !== "") return fileStore(file);
+  if (file !== "") return fileStore(file, output);
   throw new CliError(
     EXIT.usage,
     "no users file is given",
     `Name it with --users or ${FILE_VARIABLE}.`,
   );
-}
-
-function newToken(): { readonly token: string; readonly tokenSha256: string } {
-  const token = randomBytes(TOKEN_BYTES).toString("base64url");
-  return { token, tokenSha256: createHash("sha256").update(token).digest("hex") };
-}
-
-/** Prints the token also if the outcome is unknown, because it may then be the only one that works. */
-async function changeAndPrint(
-  store: UserStore,
-  edit: UsersEdit,
-  token: string | undefined,
-  output: Output,
-): Promise<void> {
-  try {
-    await store.change(edit);
-  } catch (error) {
-    if (token === undefined || !store.mayHaveChanged) throw error;
-    await output.data(`${token}\n`);
-    await output.warn("the change may have been made: keep the printed token, and try it");
-    throw error;
-  }
-  if (token !== undefined) await output.data(`${token}\n`);
 }
 
 function addAdd(group: KvCommand, shell: Shell): void {
@@ -143,7 +119,7 @@ async function addUser(
     if (!users.has(name) || (isRetry && userChanges(users, added).length === 0)) return added;
     throw new CliError(EXIT.conflict, `there is already a user '${name}' in ${store.name}`);
   };
-  await changeAndPrint(store, edit, token, output);
+  await store.change(edit, token);
   await output.note(
     `'${name}' is ${role === "operator" ? "an" : "a"} ${role} in ${store.name}${store.nextStep}`,
   );
@@ -212,7 +188,7 @@ function addSet(group: KvCommand, shell: Shell): void {
       if (user === undefined) throw noSuchUser(name, store);
       return new Map(users).set(name, { ...changedUser(user, flags), ...hash });
     };
-    await changeAndPrint(store, edit, token, output);
+    await store.change(edit, token);
     await output.note(`changed '${name}' in ${store.name}${store.nextStep}`);
     return EXIT.ok;
   });
@@ -264,7 +240,7 @@ function addImport(group: KvCommand, { signal }: Shell): void {
     .argument("<FILE>", "a users file, or the output of `kv user export`")
     .summary("store a file's users in the cluster")
     .description("Makes the users in the file the cluster's users. Their tokens stay valid.")
-    .option("--replace", "discard the users that the cluster already stores")
+    .option("--replace", "discard the users that the cluster already stores, except you")
     .option("--enable", ENABLE_DOC)
     .examples("kv user import users.json");
   command.run(
@@ -279,8 +255,7 @@ function addImport(group: KvCommand, { signal }: Shell): void {
           "Add --replace to keep only the file's users. An old file brings back removed tokens.",
         );
       };
-      const store = new ClusterStore(self, output, signal);
-      await store.replace(edit, await store.read());
+      await new ClusterStore(self, output, signal).import(edit);
       await output.note(`the cluster stores the users of ${file}`);
       return EXIT.ok;
     },

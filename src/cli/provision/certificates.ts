@@ -88,7 +88,7 @@ export async function issueCertificates(
 }
 
 /** While the CA is being rotated, its file has several certificates. The one that matches the key signs. */
-async function readCa(
+export async function readCa(
   directory: ClusterDirectory,
 ): Promise<Ca & { readonly expiresAtMs: number; readonly otherPems: string }> {
   const key = await readKey(directory, FILES.caKey);

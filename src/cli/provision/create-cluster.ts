@@ -1,5 +1,5 @@
 import { createHash, randomBytes } from "node:crypto";
-import { mkdtemp, rename, rm } from "node:fs/promises";
+import { chmod, mkdtemp, rename, rm } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import { syncDirectory } from "../../node/io/files/sync-directory.ts";
 import { CliError, EXIT } from "../exit-code.ts";
@@ -69,4 +69,6 @@ async function writeSecrets(directory: ClusterDirectory): Promise<void> {
     },
   };
   await directory.write(FILES.initialUsers, jsonText({ users }));
+  // Otherwise `kv user set operator --new-token > operator.token` would erase the token before kv could use it.
+  await chmod(directory.pathOf(FILES.operatorToken), 0o400);
 }

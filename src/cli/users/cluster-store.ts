@@ -3,13 +3,14 @@ import type { Admin } from "../../client/admin.ts";
 import type { RequestOptions } from "../../client/calls/call-options.ts";
 import type { UserList } from "../../client/calls/user-calls.ts";
 import { parseStoredUsers, type StoredUsers } from "../../core/access/stored-users.ts";
-import { usersJson, type ListedUser } from "../../core/access/users.ts";
-import { hasCode, KvError } from "../../core/errors.ts";
+import { usersJson, type ListedUser, type Users } from "../../core/access/users.ts";
+import { hasCode, KvError, messageOf } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { sentChange } from "../interrupted-change.ts";
-import { openClient } from "../open-client.ts";
+import { credentialsOf, openClient } from "../open-client.ts";
 import type { Output } from "../output/output.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
+import { hashOfToken } from "./tokens.ts";
 import type { UsersEdit, UserStore } from "./user-store.ts";
 import { bulkTimeout } from "../settings/apply.ts";
 
@@ -22,7 +23,8 @@ const ATTEMPTS_MAX = 32;
 export class ClusterStore implements UserStore {
   readonly name = "the cluster";
   readonly nextStep = "";
-  mayHaveChanged = false;
+  /** A change has been sent, and was not definitely rejected. */
+  #mayHaveChanged = false;
   readonly #flags: GlobalFlags & { readonly enable?: boolean; readonly timeout?: number };
   readonly #changeMs: number;
   readonly #output: Output;
@@ -45,12 +47,63 @@ export class ClusterStore implements UserStore {
     return parseStoredUsers(await this.#call((admin, options) => admin.exportUsers(options)));
   }
 
-  /** Unlike `replace`, this does not start a second set of users beside those in the nodes' files. */
-  async change(edit: UsersEdit): Promise<readonly string[]> {
+  /** Invariant: the token is printed before the change is sent, because it may then be the only one that works. */
+  async change(edit: UsersEdit, token?: string): Promise<readonly string[]> {
     const stored = await this.read();
-    if (stored.users.size > 0) return this.replace(edit, stored);
+    if (stored.users.size === 0) await this.#checkNoFiles();
+    await this.#warnOfUnknownBuckets(stored.users, edit(stored.users, false));
+    if (token === undefined) return this.#replace(edit, stored);
+    await this.#output.piece(`${token}\n`).catch((error: unknown) => {
+      const detail = `nothing was changed, because the token cannot be printed: ${messageOf(error)}`;
+      throw new CliError(EXIT.internal, detail);
+    });
+    try {
+      return await this.#replace(edit, stored);
+    } catch (error) {
+      await this.#output.warn(
+        this.#mayHaveChanged
+          ? "the change may have been made: keep the printed token, and try it"
+          : "nothing was changed, so the printed token is not valid",
+      );
+      throw error;
+    }
+  }
+
+  /** Keeps the caller's user, because the tokens of the imported operators may have been lost with their cluster. */
+  async import(edit: UsersEdit): Promise<void> {
+    const stored = await this.read();
+    const { token = "" } = await credentialsOf(this.#flags);
+    const valid = new Set([...edit(stored.users, false).values()].map((it) => it.tokenSha256));
+    const replaced = [...stored.users.values()].filter(
+      ({ tokenSha256 }) => tokenSha256 !== undefined && !valid.has(tokenSha256),
+    );
+    const caller = replaced.find(({ tokenSha256 }) => tokenSha256 === hashOfToken(token));
+    await this.#replace((users, isRetry) => {
+      const edited = edit(users, isRetry);
+      return caller === undefined ? edited : new Map(edited).set(caller.name, caller);
+    }, stored);
+    if (caller !== undefined)
+      await this.#output.warn(`kept '${caller.name}' with the token that you are using`);
+    const revoked = replaced.filter((user) => user !== caller).map(({ name }) => name);
+    if (revoked.length > 0)
+      await this.#output.warn(`these users' previous tokens no longer work: ${revoked.join(", ")}`);
+  }
+
+  async #warnOfUnknownBuckets(before: Users, after: Users): Promise<void> {
+    const granted = [...after.values()].flatMap(({ name, buckets = [] }) =>
+      [...buckets].filter((bucket) => before.get(name)?.buckets?.has(bucket) !== true),
+    );
+    if (granted.length === 0) return;
+    const { buckets } = await this.#call((admin, options) => admin.buckets(options));
+    const unknown = granted.filter((bucket) => !buckets.some(({ name }) => name === bucket));
+    if (unknown.length > 0)
+      await this.#output.warn(`these buckets do not exist yet: ${unknown.join(", ")}`);
+  }
+
+  /** Only an import may start a second set of users beside those in the nodes' files. */
+  async #checkNoFiles(): Promise<void> {
     const { nodesWithFile } = await this.#call((admin, options) => admin.users(options));
-    if (nodesWithFile.length === 0) return this.replace(edit, stored);
+    if (nodesWithFile.length === 0) return;
     throw new CliError(
       EXIT.usage,
       `the cluster stores no users: they are in a file on ${nodesWithFile.join(", ")}`,
@@ -59,7 +112,7 @@ export class ClusterStore implements UserStore {
   }
 
   /** Edits the users that were read, and starts again if they have changed since. */
-  async replace(edit: UsersEdit, first: StoredUsers): Promise<readonly string[]> {
+  async #replace(edit: UsersEdit, first: StoredUsers): Promise<readonly string[]> {
     for (let attempt = 1; ; attempt += 1) {
       const { revision, users } = attempt === 1 ? first : await this.read();
       const wanted = {
@@ -77,7 +130,7 @@ export class ClusterStore implements UserStore {
       } catch (error) {
         // The change itself may have revoked the credentials with which the client then retried it.
         const isRejected = error instanceof KvError && error.outcome === "not-applied";
-        this.mayHaveChanged ||= !isRejected || hasCode(error, "unauthenticated", "forbidden");
+        this.#mayHaveChanged ||= !isRejected || hasCode(error, "unauthenticated", "forbidden");
         if (!hasCode(error, "users-changed") || attempt === ATTEMPTS_MAX) throw error;
       }
     }

@@ -12,6 +12,7 @@ import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { changeFile } from "../files/change-file.ts";
 import { fileError } from "../files/file-error.ts";
+import type { Output } from "../output/output.ts";
 
 /** The file holds no secrets, and the nodes may run as another user. */
 const MODES = { file: 0o644, isShared: true, folder: 0o755 };
@@ -25,25 +26,26 @@ export interface UserStore {
   readonly name: string;
   /** Ends the message about a change. */
   readonly nextStep: string;
-  /** A change has been sent, and was not definitely rejected. */
-  readonly mayHaveChanged: boolean;
   list(): Promise<readonly ListedUser[]>;
-  /** @returns the nodes that are known to ignore the change */
-  change(edit: UsersEdit): Promise<readonly string[]>;
+  /**
+   * @param token is created by the change, and gets printed
+   * @returns the nodes that are known to ignore the change
+   */
+  change(edit: UsersEdit, token?: string): Promise<readonly string[]>;
 }
 
-export function fileStore(file: string): UserStore {
+export function fileStore(file: string, output: Output): UserStore {
   return {
     name: file,
     nextStep: "; copy the file to every node",
-    mayHaveChanged: false,
     list: async () => listedUsers(await readUsers(file)),
-    async change(edit) {
+    async change(edit, token) {
       await changeFile(
         file,
         async () => usersText(edit(await readUsers(file, true), false)),
         MODES,
       );
+      if (token !== undefined) await output.data(`${token}\n`);
       return [];
     },
   };

@@ -1,6 +1,7 @@
 import { join } from "node:path";
 import { InvalidArgumentError } from "commander";
 import { isLoopback } from "../../../core/config/parse-config.ts";
+import { messageOf } from "../../../core/errors.ts";
 import { EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Output } from "../../output/output.ts";
@@ -10,6 +11,7 @@ import {
   DAYS_DEFAULT,
   DAYS_MAX,
   issueCertificates,
+  readCa,
   renewCaIfDue,
 } from "../../provision/certificates.ts";
 import { withInventory } from "../../provision/change-cluster.ts";
@@ -58,7 +60,8 @@ async function show(
   path: string,
   flags: { readonly warnDays: number },
 ): Promise<number> {
-  const certificates = await reportCertificates(new ClusterDirectory(path), flags.warnDays);
+  const directory = new ClusterDirectory(path);
+  const certificates = await reportCertificates(directory, flags.warnDays);
   const rows = certificates.map(({ name, address, expiresAt, servedExpiresAt, state }) => [
     name,
     address ?? "-",
@@ -70,6 +73,10 @@ async function show(
   const problems = certificates.filter(({ state }) => state !== "ok");
   for (const advice of new Set(problems.map((one) => adviceFor(one, path))))
     await output.warn(advice);
+  // Only a warning, because the CA's key may be kept offline.
+  await readCa(directory).catch((error: unknown) =>
+    output.warn(`the certificates cannot be renewed here: ${messageOf(error)}`),
+  );
   return problems.length === 0 ? EXIT.ok : EXIT.checkFailed;
 }
 

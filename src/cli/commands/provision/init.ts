@@ -88,7 +88,11 @@ function modeOf(flags: InitFlags, texts: readonly string[]): string | undefined 
   if (other !== undefined)
     throw new CliError(EXIT.usage, `--${mode} and --${other} need separate calls`);
   if (mode === "update" && (texts[0] ?? flags.bind ?? flags.names) !== undefined)
-    throw new CliError(EXIT.usage, "--update takes no NODE, --bind or --names; use --replace ID");
+    throw new CliError(
+      EXIT.usage,
+      "--update takes no NODE, --bind or --names; use --replace ID",
+      "That changes only the bundle. A running node keeps its data when you install it again.",
+    );
   if (mode !== "update" && texts.length === 0)
     throw new CliError(EXIT.usage, `no node is given; write each as ${NODE_FORM}`);
   return mode;

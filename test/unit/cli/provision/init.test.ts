@@ -37,6 +37,7 @@ const contents = (): Record<string, string> =>
 test("all files are private and ignored by Git, and no bundle has the CA's key or a token", async () => {
   await run("init DIR 192.0.2.1");
   expect([".", ...entries()].filter((file) => statSync(join(prod, file)).mode & 0o077)).toEqual([]);
+  expect(statSync(join(prod, "operator.token")).mode & 0o777).toBe(0o400);
   expect(read(".gitignore")).toMatch(/^\*$/m);
   expect(new Set(readdirSync(join(prod, "n1")))).toEqual(new Set(Object.values(BUNDLE_FILES)));
   for (const secret of ["ca.key", "operator.token", "prometheus.token"])
@@ -205,5 +206,7 @@ describe("a later call", () => {
     expect(await run("cert show DIR", 9)).toContain("cannot check n1");
     await run("cert renew DIR --days 20");
     expect(await run("cert show DIR", 9)).toMatch(/nginx .*expiring/);
+    write("ca.key", read("nginx.key"));
+    expect(await run("cert show DIR", 9)).toContain("cannot be renewed");
   });
 });
