@@ -42,6 +42,10 @@ export interface LockStep {
   readonly patienceMs: number;
   /** If set, the step waits for another intent. The transaction that began first, by this wall time, goes first. */
   readonly waitsSinceMs?: number | undefined;
+  /** On the primary key, for an increment without a condition: places a `Ticket` instead of a lock. */
+  readonly isTicket?: boolean | undefined;
+  /** The waiting step of a wide attempt goes first, and ends the transactions in its way at once (`mayWound`). */
+  readonly wounds?: boolean | undefined;
 }
 
 /** On the primary key: commits the transaction, if its intent is still there. */
@@ -50,6 +54,12 @@ export interface CommitStep {
   readonly id: string;
   readonly timestamp: HlcTimestamp;
   readonly secondaries: readonly KeyText[];
+  /**
+   * Set if the intent is a ticket. The step then waits for the key's locks, and evaluates the request's write id and
+   * increment as a lock would. Only a commit record in the result means a commit, at that record's timestamp. If the
+   * step is applied without one, it has removed the ticket, and `rejection` or `earlier` says why.
+   */
+  readonly redeems?: Pick<LockStep, "contentHash" | "isAnchor"> | undefined;
 }
 
 /**
@@ -72,6 +82,8 @@ export interface ForgetStep {
 /** Changes nothing, and only reads the key's intent. */
 export interface QueryStep {
   readonly kind: "query";
+  /** The intent to report. Without it, the key's exclusive lock is reported. Release 0.8.0 ignores it. */
+  readonly id?: string | undefined;
 }
 
 /**
@@ -105,7 +117,7 @@ export interface Rejection {
 }
 
 export interface StepResult {
-  /** The key's intent after the step, without its staged version. */
+  /** The step's own intent after the step, or else the first one in its way; without its staged version. */
   readonly intent?: Intent | undefined;
   /** true proves that this step changed the register. After false, an earlier copy of it may have. */
   readonly isApplied: boolean;
@@ -125,5 +137,6 @@ export interface StepResult {
  */
 export function waitsForIntents(step: Step | undefined): boolean {
   if (step?.kind === "lock") return step.waitsSinceMs !== undefined;
+  if (step?.kind === "commit") return step.redeems !== undefined;
   return step === undefined || step.kind === "reject";
 }

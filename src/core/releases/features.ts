@@ -130,6 +130,8 @@ export const FEATURES = {
    * Uncommitted writes in registers (`MODE_INTENT`), and the requests of transactions: `messages/transaction-step.ts`.
    */
   transactions: { since: "0.8.0", sent: "final" },
+  /** A register may hold several intents: shared locks, tickets and commit records (`version/strong/intent.ts`). */
+  "shared-intents": { since: "0.9.0", sent: "final" },
   /** Peers remember that a node ran with `--accept-data-loss`: `node/resync/consent.ts`. */
   "single-consent": { since: "0.9.0", sent: "known" },
   /** The cluster configuration may hold users: `access/stored-users.ts`. */

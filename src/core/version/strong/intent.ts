@@ -22,7 +22,7 @@ export const STUCK_INTENT_MS = 10_000;
 export type KeyText = string & { readonly __brand: "KeyText" };
 
 /** What a register stores about the one transaction that uses its key (docs/design/019-transactions.md). */
-export type Intent = PendingIntent | CommitRecord;
+export type Intent = PendingIntent | Ticket | CommitRecord;
 
 interface IntentBase {
   /**
@@ -57,6 +57,16 @@ export interface PendingIntent extends IntentBase {
   readonly staged?: LwwRecord | undefined;
 }
 
+/**
+ * On a primary key that the transaction increments: says that the transaction is undecided, but locks and stages
+ * nothing. The commit step applies the increment, so many transactions can use one counter at a time.
+ */
+export interface Ticket extends IntentBase {
+  readonly kind: "ticket";
+  /** When it was placed. The commit step chooses the transaction's timestamp. */
+  readonly timestamp: HlcTimestamp;
+}
+
 /** The primary's intent after the commit. It stays until every other key has its new version. */
 export interface CommitRecord extends IntentBase {
   readonly kind: "committed";
@@ -72,6 +82,27 @@ export function keyTextOf(key: RecordKey): KeyText {
 
 export function keyOfText(text: KeyText): RecordKey {
   return latin1(text) as RecordKey;
+}
+
+/** No other attempt's name starts with it, because those are generated write ids. */
+const WIDE_MARKER = "~";
+/** Enough for any safe integer in base 36. */
+const WIDE_TIME_DIGITS = 11;
+
+/** The name of a wide attempt, which waits for many keys at once. As text, older ones sort first. */
+export function wideName(beganAtMs: number, name: string): string {
+  const time = Math.floor(beganAtMs).toString(36).padStart(WIDE_TIME_DIGITS, "0");
+  return `${WIDE_MARKER}${time}.${name}`;
+}
+
+/** Wound-wait: a wide attempt may abort any other, except an older wide one. So the oldest always proceeds. */
+export function mayWound(wideId: string, holderId: string): boolean {
+  return !holderId.startsWith(WIDE_MARKER) || attemptOf(wideId) < attemptOf(holderId);
+}
+
+/** The id without the suffix that the primary's proposer appends: `name/`. */
+export function attemptOf(id: string): string {
+  return id.slice(0, id.indexOf("/") + 1);
 }
 
 /** Whether writes, including a value's expiry, must wait. A commit record delays only other transactions. */
@@ -94,6 +125,7 @@ export function withoutStaged(intent: Intent | undefined): Intent | undefined {
 const KIND_CHECK = 1;
 const KIND_WRITE = 2;
 const KIND_COMMITTED = 3;
+const KIND_TICKET = 4;
 
 /**
  *     kind, 1 | length, 1 | id | overdue at, 8 | configuration version, 4 | timestamp, 8 |
@@ -128,12 +160,13 @@ export function intentBytes(intent: Intent): number {
 
 function kindByteOf(intent: Intent): number {
   if (intent.kind === "committed") return KIND_COMMITTED;
+  if (intent.kind === "ticket") return KIND_TICKET;
   return intent.writes ? KIND_WRITE : KIND_CHECK;
 }
 
 function keysIn(intent: Intent): readonly KeyText[] {
   if (intent.kind === "committed") return intent.secondaries;
-  return intent.primary === undefined ? [] : [intent.primary];
+  return intent.kind === "ticket" || intent.primary === undefined ? [] : [intent.primary];
 }
 
 /** @throws DecodeError */
@@ -148,6 +181,7 @@ export function readIntent(reader: ByteReader, decode: (bytes: Uint8Array) => Lw
   const bytes = reader.bytes(reader.u32());
   if (kind === KIND_COMMITTED)
     return { kind: "committed", id, overdueAtMs, configVersion, timestamp, secondaries: keys };
+  if (kind === KIND_TICKET) return { kind: "ticket", id, overdueAtMs, configVersion, timestamp };
   if (kind !== KIND_CHECK && kind !== KIND_WRITE) throw new DecodeError("unknown kind of intent");
   const staged = bytes.length === 0 ? undefined : decode(bytes);
   const [primary] = keys;
