@@ -74,9 +74,9 @@ export async function releaseIfEnded(
   modules: StepModules,
 ): Promise<"released" | "undecided"> {
   const scope = { ...limits, configVersion };
-  const query = { key: keyOfText(primary), step: { kind: "query" } } as const;
+  const query = { key: keyOfText(primary), step: { kind: "query", id } } as const;
   const { intent } = await runStep(query, scope, modules);
-  if (intent?.kind === "pending" && intent.id === id) return "undecided";
+  if (intent?.id === id && intent.kind !== "committed") return "undecided";
   const committedAt = commitRecordOf(id, intent)?.timestamp;
   await runStep({ key, step: { kind: "release", id, committedAt } }, scope, modules);
   return "released";
