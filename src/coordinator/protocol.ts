@@ -134,7 +134,7 @@ export function writePlanOf(
   { request, content, target, w, deadline }: WriteOperation,
   modules: Pick<ProtocolModules, "clock" | "clusterConfig" | "generateWriteId" | "reusedNames">,
 ): WritePlan {
-  const { ttlSeconds, attempt, update } = request;
+  const { ttlSeconds, keepTtl, attempt, update } = request;
   checkNotDelayed(request, modules);
   const { properties, key, preferenceList, extra, replicas } = target;
   const writeId = request.writeId ?? modules.generateWriteId();
@@ -147,8 +147,9 @@ export function writePlanOf(
     content,
     update,
     ttlSeconds,
+    keepTtl,
     bucketTtlSeconds: properties.ttlSeconds,
-    identity: writeIdentity({ writeId, content, ttlSeconds, update }),
+    identity: writeIdentity({ writeId, content, ttlSeconds, keepTtl, update }),
     attempt,
     sentAfter: checksAttemptAge ? (request.sentAfter ?? modules.clock.now()) : undefined,
     isRetry: attempt > 1,

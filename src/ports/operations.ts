@@ -61,6 +61,8 @@ export interface WriteRequest extends Traced {
    * undefined removes the TTL. Not for deletes.
    */
   readonly ttlSeconds: number | undefined;
+  /** Strong buckets only: a put keeps the expiry of the key's value, if there is one, instead of setting a TTL. */
+  readonly keepTtl?: boolean | undefined;
   /** The idempotency key. Generated unless the client supplies one. */
   readonly writeId: WriteId | undefined;
   /** Siblings buckets only: the causal context token, which lists the versions that the client has read. */
@@ -271,7 +273,12 @@ export interface TransactionOperation extends KeyAddress {
 
 /** As in {@link WriteRequest}. A TTL is never an exclusive lease, and that of an increment applies to a new counter. */
 export type TransactionWrite =
-  | { readonly kind: "put"; readonly content: Content; readonly ttlSeconds?: number | undefined }
+  | {
+      readonly kind: "put";
+      readonly content: Content;
+      readonly ttlSeconds?: number | undefined;
+      readonly keepTtl?: boolean | undefined;
+    }
   | { readonly kind: "delete" }
   | (Pick<Increment, "delta" | "kind" | "max" | "min"> & {
       readonly ttlSeconds?: number | undefined;

@@ -180,7 +180,12 @@ export class Quotas {
     return results;
   }
 
-  /** Calls `run` only if no quota rejects any of the writes. @throws KvError `quota-exceeded`, `overloaded` */
+  /**
+   * Calls `run` unless a quota rejects the writes. In a full bucket, one write may use the bytes that another frees.
+   * They all get `mustNotGrow` then, and the transaction checks their sum once it has locked the keys.
+   *
+   * @throws KvError `quota-exceeded`, `overloaded`
+   */
   async transaction<T>(
     writes: readonly WriteRequest[],
     timeoutMs: number | undefined,
@@ -192,17 +197,28 @@ export class Quotas {
     const check = this.#begin(items[0]?.user, timeoutMs);
     try {
       const verdicts = await this.#admitAll(byBucket, check);
+      const full = new Set(
+        items.filter((item) => verdicts.get(item) === "full").map(({ bucket }) => bucket),
+      );
+      // A write with the verdict `full` enlarges its key, so only the others can free bytes.
+      const mayShrink = new Set(
+        items
+          .filter((item) => full.has(item.bucket) && verdicts.get(item) !== "full")
+          .map(({ bucket }) => bucket),
+      );
       const admitted = items.map((item) => {
-        const verdict = verdicts.get(item);
+        const verdict = mayShrink.has(item.bucket) ? "unless-growing" : verdicts.get(item);
         if (isRejection(verdict)) throw this.#rejection(verdict, item);
         return verdict === "unless-growing" ? { ...item, mustNotGrow: true } : item;
       });
-      const limited = admitted.find(({ mustNotGrow }) => mustNotGrow);
       return await run(admitted, this.#timeoutLeftMs(timeoutMs, check.until)).catch(
         (error: unknown) => {
           // An error whose outcome is unknown is kept: its replacement would claim that nothing was applied.
-          const wouldGrow = hasCode(error, "quota-exceeded") && error.outcome === "not-applied";
-          throw wouldGrow && limited !== undefined ? this.#rejection("full", limited) : error;
+          if (!hasCode(error, "quota-exceeded") || error.outcome !== "not-applied") throw error;
+          const limited = admitted.find(
+            ({ bucket, mustNotGrow }) => mustNotGrow && bucket === (error.data.bucket ?? bucket),
+          );
+          throw limited === undefined ? error : this.#rejection("full", limited);
         },
       );
     } finally {

@@ -42,7 +42,14 @@ export interface StepScope {
 /** The client's write that a `lock` stages, or whose id a `reject` looks up. It is passed to the proposer as it is. */
 export type StepWrite = Pick<
   ForwardPlan,
-  "content" | "identity" | "isRetry" | "mustNotGrow" | "sentAfter" | "ttlSeconds" | "update"
+  | "content"
+  | "identity"
+  | "isRetry"
+  | "keepTtl"
+  | "mustNotGrow"
+  | "sentAfter"
+  | "ttlSeconds"
+  | "update"
 >;
 
 const NO_WRITE: StepWrite = {
@@ -117,7 +124,7 @@ async function tryStep(
     return { isApplied: false };
   }
   const { list, extra, r, w } = layout.replicaSet(partitionOfRecordKey(key), bucket);
-  const { content, identity, isRetry, mustNotGrow, sentAfter, ttlSeconds, update } = write;
+  const { content, identity, isRetry, keepTtl, mustNotGrow, sentAfter, ttlSeconds, update } = write;
   // No object spread here: on Node 20, it took a twentieth of a transaction's time.
   const plan: ForwardPlan = {
     key,
@@ -129,6 +136,7 @@ async function tryStep(
     mustNotGrow,
     sentAfter,
     ttlSeconds,
+    keepTtl,
     update,
     // After a try without a response, `read` lets `forward` try the next replica, whereas `write` makes it report an
     // unknown outcome, because the client's write may have been staged.

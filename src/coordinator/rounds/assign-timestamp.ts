@@ -155,22 +155,26 @@ export function needsSecondQuery(
   return query.newest >= assigned.timestamp && !query.agreesOnNewest && hasOverlap(plan);
 }
 
+/** A TTL counts from the timestamp, capped at `latest`: after a clock was set back, timestamps can be days ahead. */
+export function ttlStartMsOf({ timestamp, latest }: AssignedTimestamp): number {
+  return msOfTimestamp(timestamp < latest ? timestamp : latest);
+}
+
 /**
- * Builds the version that a write stores. Its TTL counts from its timestamp, capped at `latest`: after a clock was set
- * back, timestamps can be days ahead of real time.
+ * Builds the version that a write stores.
  *
  * With `leasing`, the TTL is also recorded as a lease, which replicas time on their monotonic clocks, as for a lock.
  * This is unrelated to the node's timestamp lease.
  */
 export function versionOf(
   { content, identity, ttlSeconds, bucketTtlSeconds, leasing }: WritePlan,
-  { timestamp, latest, actor }: AssignedTimestamp & Pick<Version, "actor">,
+  assigned: AssignedTimestamp & Pick<Version, "actor">,
   ballot?: Ballot,
 ): Version {
-  const begin = timestamp < latest ? timestamp : latest;
+  const { timestamp, actor } = assigned;
   // A write without content is a delete, and a tombstone has no TTL.
   const seconds = content === undefined ? undefined : (ttlSeconds ?? bucketTtlSeconds);
-  const expiresAt = seconds === undefined ? undefined : msOfTimestamp(begin) + ttlMsOf(seconds);
+  const expiresAt = seconds === undefined ? undefined : ttlStartMsOf(assigned) + ttlMsOf(seconds);
   const version = { timestamp, actor, writeId: identity.writeId, content, expiresAt };
   if (seconds === undefined || leasing === undefined) return version;
   return {

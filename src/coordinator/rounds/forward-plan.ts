@@ -30,7 +30,7 @@ export interface ForwardPlan
 }
 
 export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
-  const { key, identity, content, ttlSeconds, durability } = plan;
+  const { key, identity, content, ttlSeconds, keepTtl, durability } = plan;
   // `USUAL_W` tells the sequencer to take the bucket's W from its own configuration.
   const w = plan.usesBucketW === true ? USUAL_W : plan.w;
   const { action, context, condition, update, sentAfter, isRetry, mustNotGrow, step } = plan;
@@ -40,6 +40,7 @@ export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
     identity,
     content,
     ttlSeconds,
+    keepTtl,
     durability,
     w,
     context,

@@ -39,6 +39,8 @@ export interface WritePlan {
   readonly update?: Update | undefined;
   /** The TTL set by the client; undefined: use the bucket's. */
   readonly ttlSeconds: number | undefined;
+  /** Of `strong` puts: the TTL applies only if the key has no value, whose expiry stays otherwise. */
+  readonly keepTtl?: boolean | undefined;
   readonly bucketTtlSeconds?: number | undefined;
   /** Set if replicas also time the TTL on their monotonic clocks, as a lease. Locks use this. */
   readonly leasing?: LeaseKind | undefined;

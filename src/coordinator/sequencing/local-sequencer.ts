@@ -358,6 +358,7 @@ function planOf(
     identity,
     content,
     ttlSeconds,
+    keepTtl,
     durability,
     w,
     action,
@@ -383,6 +384,7 @@ function planOf(
     keyId: latin1Text(key),
     content,
     ttlSeconds,
+    keepTtl,
     bucketTtlSeconds: properties.ttlSeconds,
     leasing: hasLeases ? leaseKindFor(condition, content) : undefined,
     // The coordinator accounts for earlier attempts. It needs the outcome of this attempt alone, because it may try

@@ -9,6 +9,7 @@ import {
 } from "../../core/version/strong/lease.ts";
 import type { WriteEffects } from "../../core/version/update.ts";
 import type { Content, Version } from "../../core/version/version.ts";
+import { ttlStartMsOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts";
 import type { ForwardPlan } from "../rounds/forward-plan.ts";
 import type { WritePlan } from "../rounds/replicate.ts";
 
@@ -57,6 +58,31 @@ export function effectivePlan(plan: ForwardPlan, live: Version | undefined): Wri
   const leasing =
     live.lease !== undefined && touchKeepsLease(live, plan.ttlSeconds) ? "requested" : ordinary;
   return { ...plan, content: live.content, bucketTtlSeconds: undefined, leasing };
+}
+
+/** With `keepTtl`, a put inherits the expiry of the value that it replaces, and its lease, whose timers run on. */
+export function withKeptTtl(
+  next: Version,
+  { keepTtl }: WritePlan,
+  live: Version | undefined,
+): Version {
+  if (keepTtl !== true || live === undefined || next.content === undefined) return next;
+  return { ...next, expiresAt: live.expiresAt, lease: live.lease };
+}
+
+/**
+ * A transaction's staged version at the commit's timestamp. A new TTL counts from that timestamp, which all of the
+ * transaction's keys share, so equal TTLs end together. An inherited one has the lease of `replaced`, and stays.
+ */
+export function committedVersion(
+  staged: Version,
+  replaced: Version | undefined,
+  commit: AssignedTimestamp,
+): Version {
+  const { lease } = staged;
+  const hasNewTtl = lease !== undefined && lease.id !== replaced?.lease?.id;
+  const expiresAt = hasNewTtl ? ttlStartMsOf(commit) + lease.ms : staged.expiresAt;
+  return { ...staged, timestamp: commit.timestamp, expiresAt };
 }
 
 /** What the response reports about the write, beyond its timestamp. */

@@ -15,7 +15,7 @@ import {
   type StepResult,
 } from "../../core/messages/transaction-step.ts";
 import { growthError } from "../../core/usage/quota.ts";
-import { addsNothing, reserveWriteOf } from "../../core/usage/reserve-writes.ts";
+import { addsNothing, growthBytesOf, reserveWriteOf } from "../../core/usage/reserve-writes.ts";
 import { etagOf } from "../../core/version/etag.ts";
 import { encodeRecord, type LwwRecord } from "../../core/version/lww/lww-record.ts";
 import { withNewestEntry, findRecent, recentOf } from "../../core/version/recent-writes.ts";
@@ -33,6 +33,7 @@ import { writeIdHash } from "../../core/version/write-identity.ts";
 import type { WritePurpose } from "../../core/limits/free-space.ts";
 import { versionOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts";
 import type { ForwardPlan } from "../rounds/forward-plan.ts";
+import { committedVersion, withKeptTtl } from "./next-version.ts";
 import {
   failureOf,
   type BatchModules,
@@ -42,7 +43,7 @@ import {
 import { findEarlierAttempt, type Prepared } from "./prepared.ts";
 
 /** What a step does to the register that a round has found. */
-interface Effect extends Pick<StepResult, "earlier" | "rejection"> {
+interface Effect extends Pick<StepResult, "earlier" | "growthBytes" | "rejection"> {
   /** Computes the register's next state; undefined if the step changes nothing. */
   readonly change?: ((assigned: AssignedTimestamp) => Applied) | undefined;
   /** Another transaction's intent is in the way. */
@@ -144,13 +145,16 @@ export class StepBatch implements OperationBatch {
   }
 
   responses({ intent }: StrongRecord): readonly SequencerResponse[] {
-    const { change, earlier, error, isBlocked, rejection } = this.#effect;
+    const { change, earlier, error, growthBytes, isBlocked, rejection } = this.#effect;
     if (error !== undefined) return [{ kind: "failed", error }];
     // `locked` makes the step wait and run again. A `lock` that must not wait gets the other intent as its result.
     if (isBlocked === true && waitsForIntents(this.#step)) return [{ kind: "locked", intent }];
     const isApplied = change !== undefined;
     return [
-      { kind: "step", result: { intent: withoutStaged(intent), isApplied, rejection, earlier } },
+      {
+        kind: "step",
+        result: { intent: withoutStaged(intent), isApplied, rejection, earlier, growthBytes },
+      },
     ];
   }
 
@@ -164,7 +168,9 @@ export class StepBatch implements OperationBatch {
     const { registerValue, intent } = prepared;
     switch (step.kind) {
       case "lock":
-        return this.#lock(step, prepared, live);
+        return step.reportsGrowth === true
+          ? { ...this.#lock(step, prepared, live), growthBytes: growthBytesOf(this.#plan, live) }
+          : this.#lock(step, prepared, live);
       case "commit":
         return this.#commit(step, prepared);
       case "release":
@@ -194,7 +200,11 @@ export class StepBatch implements OperationBatch {
     const rejection = this.#rejectionOf(step, live);
     if (rejection !== undefined) return { earlier, rejection };
     // `mustNotGrow`: the bucket has reached its quota.
-    if (this.#plan.mustNotGrow === true && !addsNothing(this.#plan, live))
+    if (
+      this.#plan.mustNotGrow === true &&
+      step.reportsGrowth !== true &&
+      !addsNothing(this.#plan, live)
+    )
       return { error: growthError() };
     const { primary, writes, configVersion, contentHash } = step;
     const change = (assigned: AssignedTimestamp): Applied => {
@@ -246,7 +256,8 @@ export class StepBatch implements OperationBatch {
   ): Version {
     const plan = this.#plan;
     const dot = { ...assigned, actor: this.#modules.timestamps.actor };
-    if (plan.update?.kind !== "increment") return versionOf(plan, dot, ballot);
+    if (plan.update?.kind !== "increment")
+      return withKeptTtl(versionOf(plan, dot, ballot), plan, live);
     const sum = (counterOf(live?.content) ?? 0) + plan.update.delta;
     const content = contentOfCounter(sum, live?.content);
     // Only the increment that creates a counter sets its TTL.
@@ -259,8 +270,8 @@ export class StepBatch implements OperationBatch {
     if (intent?.kind !== "pending" || intent.id !== id) return {};
     assert(intent.primary === undefined, "only the primary key commits");
     const { overdueAtMs, configVersion } = intent;
-    const change = (): Applied => ({
-      registerValue: this.#valueAfterCommit(intent, timestamp, registerValue),
+    const change = ({ latest }: AssignedTimestamp): Applied => ({
+      registerValue: this.#valueAfterCommit(intent, { timestamp, latest }, registerValue),
       intent:
         secondaries.length === 0
           ? "none"
@@ -272,11 +283,11 @@ export class StepBatch implements OperationBatch {
   #release({ id, committedAt }: ReleaseStep, { registerValue, intent }: Prepared): Effect {
     // A prefix matches, because a coordinator whose `lock` of the primary got no response does not know the suffix.
     if (intent?.kind !== "pending" || !intent.id.startsWith(id)) return {};
-    const change = (): Applied => ({
+    const change = ({ latest }: AssignedTimestamp): Applied => ({
       registerValue:
         committedAt === undefined
           ? registerValue
-          : this.#valueAfterCommit(intent, committedAt, registerValue),
+          : this.#valueAfterCommit(intent, { timestamp: committedAt, latest }, registerValue),
       intent: "none",
     });
     return { change };
@@ -285,7 +296,7 @@ export class StepBatch implements OperationBatch {
   /** The key's record after the commit. */
   #valueAfterCommit(
     { staged, writes }: PendingIntent,
-    timestamp: HlcTimestamp,
+    { timestamp, latest }: AssignedTimestamp,
     registerValue: LwwRecord | undefined,
   ): LwwRecord | undefined {
     assert(writes === (staged !== undefined), "a proposer has the complete intent");
@@ -296,7 +307,8 @@ export class StepBatch implements OperationBatch {
     const idHash = writeIdHash(staged.version.writeId);
     const entry = findRecent(staged.recent, idHash);
     assert(entry !== undefined, "a staged record lists its transaction");
-    return this.#withRecentWrite({ ...staged.version, timestamp }, registerValue, {
+    const version = committedVersion(staged.version, registerValue?.version, { timestamp, latest });
+    return this.#withRecentWrite(version, registerValue, {
       timestamp,
       idHash,
       contentHash: entry.contentHash,

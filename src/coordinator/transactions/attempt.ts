@@ -3,6 +3,7 @@ import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { LockStep, Rejection, StepResult } from "../../core/messages/transaction-step.ts";
 import type { RecordKey } from "../../core/record-key.ts";
+import { checkNetGrowth } from "../../core/usage/quota.ts";
 import type { Condition } from "../../core/version/strong/condition.ts";
 import { keyTextOf } from "../../core/version/strong/intent.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
@@ -109,6 +110,8 @@ export class Attempt {
   /** All writes commit at one timestamp. It is the highest staged one, so it is above each written key's version. */
   #timestamp = NO_TIMESTAMP;
   #hasNoEarlierCommit = false;
+  /** What each locked key of a full bucket would add to it. */
+  readonly #growthBytes = new Map<RecordKey, number>();
 
   /** @param name unique among all attempts of all nodes */
   constructor(
@@ -138,6 +141,7 @@ export class Attempt {
     try {
       const end = await this.#lockAll(order);
       if (end !== undefined) return end;
+      checkNetGrowth(this.#growthBytes);
       await whileLocked?.();
       // Fault injection in simulations: a slow coordinator, which uses up most of its time while it holds the locks.
       if (buggify("pause-before-commit"))
@@ -197,6 +201,7 @@ export class Attempt {
       primary: participant === this.#primary ? undefined : keyTextOf(this.#primary.key),
       condition,
       writes: write !== undefined,
+      reportsGrowth: write?.mustNotGrow,
       isAnchor: participant === anchor,
       contentHash,
       configVersion,
@@ -205,13 +210,14 @@ export class Attempt {
     };
     this.#possiblyLocked.add(participant);
     const scope = { configVersion, until, triesUntil: locksUntil, span };
-    const { intent, earlier, rejection } = await runStep(
+    const { intent, earlier, growthBytes, rejection } = await runStep(
       { key, step, write },
       scope,
       this.#modules,
     );
     if (intent?.kind === "pending" && intent.id.startsWith(this.#id)) {
       this.#id = intent.id;
+      if (growthBytes !== undefined) this.#growthBytes.set(key, growthBytes);
       // The anchor places an intent only if it knows of no earlier attempt.
       this.#hasNoEarlierCommit ||= step.isAnchor;
       if (intent.writes && intent.timestamp > this.#timestamp) this.#timestamp = intent.timestamp;

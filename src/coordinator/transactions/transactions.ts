@@ -138,9 +138,9 @@ export class Transactions {
       const write = operation.write === undefined ? undefined : remaining.next().value;
       if (write === undefined) return undefined;
       checkNotDelayed(write, this.#modules);
-      const { content, update, ttlSeconds, mustNotGrow } = write;
-      const identity = writeIdentity({ writeId, content, ttlSeconds, update });
-      return { content, update, ttlSeconds, mustNotGrow, identity, sentAfter, isRetry };
+      const { content, update, ttlSeconds, keepTtl, mustNotGrow } = write;
+      const identity = writeIdentity({ writeId, content, ttlSeconds, keepTtl, update });
+      return { content, update, ttlSeconds, keepTtl, mustNotGrow, identity, sentAfter, isRetry };
     });
   }
 
@@ -309,6 +309,12 @@ function checkWrites(
   for (const { bucket, index, target, write } of placed) {
     // Also for a key that is only checked: in a read-only mirror, the source's writes would ignore the key's lock.
     checkWritable(config, bucket, refused);
+    if (
+      write?.kind === "put" &&
+      write.keepTtl === true &&
+      !isFinal(config, FEATURES["keep-ttl"].since)
+    )
+      throw notFinal("keepTtl is available", "keep-ttl");
     const bytes = write?.kind === "put" ? write.content.value.length : 0;
     const bytesMax = Math.min(target.properties.valueBytesMax, VALUE_BYTES_MAX);
     if (bytes > bytesMax) {
@@ -347,6 +353,7 @@ function writeRequestOf(
           }
         : undefined,
     ttlSeconds: write.kind === "delete" ? undefined : write.ttlSeconds,
+    keepTtl: write.kind === "put" ? write.keepTtl : undefined,
     w: undefined,
     durability: undefined,
     attempt,

@@ -41,6 +41,8 @@ export interface SequencerRequest {
   /** undefined: a delete or an update. */
   readonly content: Content | undefined;
   readonly ttlSeconds: number | undefined;
+  /** With the feature `keep-ttl`: a put keeps the expiry of the value that it replaces. */
+  readonly keepTtl?: boolean | undefined;
   readonly durability: Durability;
   /** {@link USUAL_W} means the bucket's W in the sequencer's configuration. */
   readonly w: number;
@@ -115,6 +117,7 @@ const SECOND_FLAGS_MARK = 128;
 const SECOND_FLAG_SENT_AFTER = 1;
 const SECOND_FLAG_RETRY = 2;
 const SECOND_FLAG_MUST_NOT_GROW = 4;
+const SECOND_FLAG_KEEP_TTL = 8;
 /** Keeps `sentAfter` positive: a client may have sent its request before the sequencer started. */
 const SENT_AFTER_BIAS_MS = 2 ** 48;
 
@@ -189,11 +192,12 @@ function flagsOf(
   );
 }
 
-function secondFlagsOf({ sentAfter, isRetry, mustNotGrow }: SequencerRequest): number {
+function secondFlagsOf({ sentAfter, isRetry, mustNotGrow, keepTtl }: SequencerRequest): number {
   return (
     (sentAfter === undefined ? 0 : SECOND_FLAG_SENT_AFTER) |
     (sentAfter !== undefined && isRetry === true ? SECOND_FLAG_RETRY : 0) |
-    (mustNotGrow === true ? SECOND_FLAG_MUST_NOT_GROW : 0)
+    (mustNotGrow === true ? SECOND_FLAG_MUST_NOT_GROW : 0) |
+    (keepTtl === true ? SECOND_FLAG_KEEP_TTL : 0)
   );
 }
 
@@ -223,13 +227,15 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   if (flags & FLAG_NO_CONTENT) reader.finish();
   else content = { value: copyBytes(reader.rest()), contentType, contentEncoding };
   const durability = flags & FLAG_ASYNC ? "async" : "sync";
-  const identity = writeIdentity({ writeId, content, ttlSeconds, update });
+  const keepTtl = secondFlags & SECOND_FLAG_KEEP_TTL ? true : undefined;
+  const identity = writeIdentity({ writeId, content, ttlSeconds, keepTtl, update });
   return {
     action,
     key,
     identity,
     content,
     ttlSeconds,
+    keepTtl,
     durability,
     w,
     context,

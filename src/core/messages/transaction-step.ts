@@ -30,6 +30,11 @@ export interface LockStep {
   /** Whether to stage the request's put, delete or increment. */
   readonly writes: boolean;
   /**
+   * With `mustNotGrow`: the key may grow, because the coordinator limits the sum of `growthBytes` over the bucket.
+   * Release 0.8.0 ignores this, so it reports nothing and lets no key grow.
+   */
+  readonly reportsGrowth?: boolean | undefined;
+  /**
    * Set on one written key, the anchor, whose history of write ids is searched for earlier attempts of the transaction.
    * Every attempt must lock the anchor, so at most one commits.
    */
@@ -122,6 +127,8 @@ export interface StepResult {
   /** true proves that this step changed the register. After false, an earlier copy of it may have. */
   readonly isApplied: boolean;
   readonly rejection?: Rejection | undefined;
+  /** With `reportsGrowth`, also if the lock was there already: what the write adds to its bucket. May be negative. */
+  readonly growthBytes?: number | undefined;
   /**
    * What the write history says about the transaction's write id, if the step looked it up: the earlier attempt that
    * was applied, or `absent`. `in-doubt`: one was stored, but perhaps in an abandoned proposal. `forgotten`: the

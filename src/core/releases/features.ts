@@ -134,6 +134,8 @@ export const FEATURES = {
   "shared-intents": { since: "0.9.0", sent: "final" },
   /** Peers remember that a node ran with `--accept-data-loss`: `node/resync/consent.ts`. */
   "single-consent": { since: "0.9.0", sent: "known" },
+  /** A put keeps its key's expiry: `keepTtl` in `messages/sequencer.ts`. */
+  "keep-ttl": { since: "0.9.0", sent: "final" },
   /** The cluster configuration may hold users: `access/stored-users.ts`. */
   users: { since: "0.9.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */

@@ -1,7 +1,7 @@
 import { KvError } from "../errors.ts";
 import { msOfTimestamp, type HlcTimestamp } from "../hlc.ts";
 import { PARTITION_COUNT } from "../partition.ts";
-import { keyOfRecordKey, type RecordKey } from "../record-key.ts";
+import { bucketOfRecordKey, keyOfRecordKey, type RecordKey } from "../record-key.ts";
 import { MetadataRecord, valueBytesOf } from "../version/metadata-record.ts";
 import type { KvRecord } from "../version/record.ts";
 import type { Version } from "../version/version.ts";
@@ -77,6 +77,20 @@ export function checkGrowth(
   const replacedBytes = (expiry?.atMs ?? Infinity) > msOfTimestamp(clock) ? bytes : 0;
   if (chargeOf(key, next).bytes <= replacedBytes) return;
   throw growthError();
+}
+
+/** @throws KvError `quota-exceeded`, with `bucket`, if the keys of one bucket together add bytes to it */
+export function checkNetGrowth(growthBytes: ReadonlyMap<RecordKey, number>): void {
+  const sums = new Map<string, number>();
+  for (const [key, bytes] of growthBytes) {
+    const bucket = bucketOfRecordKey(key);
+    sums.set(bucket, (sums.get(bucket) ?? 0) + bytes);
+  }
+  for (const [bucket, bytes] of sums)
+    if (bytes > 0)
+      throw new KvError("quota-exceeded", "the transaction would enlarge a full bucket", {
+        bucket,
+      });
 }
 
 /** A placeholder: the coordinator replaces this error with one that states the bucket's usage. */

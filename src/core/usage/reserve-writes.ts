@@ -1,11 +1,12 @@
 import { NO_TIMESTAMP } from "../hlc.ts";
 import { WAITING_VALUE_BYTES_MAX } from "../buckets/bucket.ts";
 import type { ReserveWrite } from "../limits/free-space.ts";
+import { keyOfRecordKey, type RecordKey } from "../record-key.ts";
 import { newestListed } from "../version/recent-writes.ts";
 import type { KvRecord } from "../version/record.ts";
 import { isConditional, type Condition } from "../version/strong/condition.ts";
 import { isLabelled } from "../version/strong/lease-label.ts";
-import { isLease, renewsLease, touchKeepsLease } from "../version/strong/lease.ts";
+import { isLease, kindOfLease, renewsLease, touchKeepsLease } from "../version/strong/lease.ts";
 import type { Update } from "../version/update.ts";
 import type { Content, Version } from "../version/version.ts";
 
@@ -19,6 +20,7 @@ export interface RequestedWrite {
   readonly update?: Update | undefined;
   readonly condition?: Condition | undefined;
   readonly ttlSeconds: number | undefined;
+  readonly keepTtl?: boolean | undefined;
 }
 
 /**
@@ -29,6 +31,8 @@ export function reserveWriteOf(request: RequestedWrite): ReserveWrite | undefine
   const { content, update, condition, ttlSeconds } = request;
   if (content === undefined) return update === undefined ? "delete" : undefined;
   if (!isConditional(condition) || ttlSeconds === undefined) return undefined;
+  // With `keepTtl`, the value may never expire.
+  if (request.keepTtl === true) return undefined;
   // A lease is small if it is within the size limit of writes that wait for a lock.
   if (content.value.length > WAITING_VALUE_BYTES_MAX) return undefined;
   return condition.lease === true || isLabelled(content.contentType) ? "lease" : undefined;
@@ -67,11 +71,31 @@ export function addsNothing(write: RequestedWrite, present: Version | undefined)
   return (write.content?.value.length ?? 0) <= present.content.value.length;
 }
 
+/**
+ * What a transaction's write adds to its bucket, by the rules of {@link addsNothing}; negative if it frees bytes. A
+ * lease frees none for other keys, because it may have come from the extra allowance.
+ */
+export function growthBytesOf(
+  write: RequestedWrite & { readonly key: RecordKey },
+  present: Version | undefined,
+): number {
+  const { content, key, update } = write;
+  const keyBytes = keyOfRecordKey(key).length;
+  if (update?.kind === "increment")
+    return addsNothing(write, present) ? 0 : keyBytes + String(update.delta).length;
+  const bytes = content === undefined ? 0 : keyBytes + content.value.length;
+  if (present?.content === undefined) return bytes;
+  if (isLease(present)) return addsNothing(write, present) ? 0 : bytes;
+  return bytes - keyBytes - present.content.value.length;
+}
+
 /** Whether the key is still a lease after the write. */
 function keepsLease(write: RequestedWrite, version: Version): boolean {
   const { condition, ttlSeconds, update } = write;
   if (update?.kind === "increment") return false;
   if (update !== undefined) return touchKeepsLease(version, ttlSeconds);
+  if (write.keepTtl === true)
+    return kindOfLease(version.lease) === "requested" || isLabelled(write.content?.contentType);
   const isRenewal = condition !== undefined && renewsLease(version.lease, ttlSeconds);
   return isRenewal || reserveWriteOf(write) === "lease";
 }

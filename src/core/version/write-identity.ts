@@ -26,6 +26,7 @@ interface Write {
   /** undefined: a delete, or an `update` (a TTL renewal or an increment), which carries no value. */
   readonly content: Content | undefined;
   readonly ttlSeconds: number | undefined;
+  readonly keepTtl?: boolean | undefined;
   readonly update?: Update | undefined;
 }
 
@@ -50,15 +51,17 @@ export function writeIdentity(write: Write): WriteIdentity {
  * The hash of all that the client asked for, except the value. The TTL is rounded up to whole seconds, which is how
  * release 0.5.0 received it in a forwarded write. Otherwise a retry could get another hash than its first attempt.
  */
-function seedOf({ content, ttlSeconds, update }: Write): number {
+function seedOf({ content, keepTtl, ttlSeconds, update }: Write): number {
   const isPlainPut =
-    content !== undefined && (content.contentEncoding ?? ttlSeconds ?? update) === undefined;
+    content !== undefined &&
+    keepTtl !== true &&
+    (content.contentEncoding ?? ttlSeconds ?? update) === undefined;
   const precomputed = isPlainPut ? PUT_SEEDS.get(content.contentType) : undefined;
   if (precomputed !== undefined) return precomputed;
   const wholeTtlSeconds =
     ttlSeconds === undefined ? undefined : Math.ceil(ttlMsOf(ttlSeconds) / 1_000);
   return hashOfFields([
-    operationOf(content, update),
+    keepTtl === true ? "put-keeping-ttl" : operationOf(content, update),
     content?.contentType,
     content?.contentEncoding,
     wholeTtlSeconds,
