@@ -1,8 +1,8 @@
 import type { SequencerRequest, SequencerResponse } from "../../core/messages/sequencer.ts";
-import { waitsForIntents } from "../../core/messages/transaction-step.ts";
+import { attemptOfStep, claimOf, waitsForIntents } from "../../core/messages/transaction-step.ts";
 import {
   keyTextOf,
-  locksKey,
+  mayWound,
   PATIENCE_MS_MAX,
   type Intent,
   type KeyText,
@@ -11,10 +11,14 @@ import type { RecordKey } from "../../core/record-key.ts";
 import type { Deadline } from "../rounds/deadline.ts";
 import { leaveToRecovery, resolveIntent } from "./resolve.ts";
 import type { StepModules } from "./steps.ts";
+import { blockersOf, type LockState } from "../../core/version/strong/intent-list.ts";
+import { isFinal } from "../../core/layout/finalisation.ts";
+import { FEATURES } from "../../core/releases/features.ts";
+import { IntentQueue, type Waiter } from "./intent-queue.ts";
 
 // As in Percolator, a transaction locks each of its keys with a pending intent, which is stored in the key's record. It
-// commits by replacing the intent on one of them, its primary key, with a commit record, which is also an `Intent`. A
-// key has room for one, so a commit record still blocks other transactions, but no longer plain writes.
+// commits by replacing the intent on one of them, its primary key, with a commit record, which is also an `Intent`.
+// `blockersOf` says which intents an operation must wait for.
 //
 // The coordinator is the node that has the client's request. It sends each step of a transaction, such as `lock`, to
 // the key's proposer (in type names, its sequencer): the replica that runs Paxos for the key.
@@ -26,35 +30,21 @@ import type { StepModules } from "./steps.ts";
 const WAIT_MS_MAX = 200;
 /** The time limit for ending a transaction whose intent is overdue: it has made others wait for as long as it may. */
 const RESOLVE_MS_MAX = 2_000;
-/** The `beganAtMs` of a write outside transactions, and of a `reject` step. They place no intent, so they go first. */
-const PLAIN_WRITE = -Infinity;
-
-interface Waiter {
-  /** When its transaction began, or {@link PLAIN_WRITE}. */
-  readonly beganAtMs: number;
-  /** Set while it sleeps. */
-  wake: (() => void) | undefined;
-}
-
-interface Queue {
-  /** Oldest first. */
-  readonly waiters: Waiter[];
-  /** The id of the intent that was last seen on the key. */
-  intentId: string | undefined;
-}
+/** How long a waiter's place is kept while its coordinator sends the next request, and how many places per key. */
+const BARRIER_MS = 200;
+const BARRIERS_MAX = 64;
 
 /**
  * Queues the operations that find an intent on their key, at the key's proposer. They wait without holding the
- * proposer's mutex for the key, because the step that releases the intent needs that. When an intent is released, all
- * plain writes go first, and then the oldest transaction. A waiter that finds an overdue intent ends the transaction
- * that placed it.
+ * proposer's mutex for the key, because the step that releases the intent needs that. `IntentQueue` has their order.
+ * A waiter that finds an overdue intent ends the transaction that placed it.
  *
  * The queues affect only order and latency, so they can live in memory. The proposer's `operationsMax` limits their
  * length.
  */
 export class IntentQueues {
   readonly #modules: StepModules;
-  readonly #queues = new Map<KeyText, Queue>();
+  readonly #queues = new Map<KeyText, IntentQueue>();
   /** By the intent's id and key. */
   readonly #resolving = new Set<string>();
 
@@ -62,29 +52,39 @@ export class IntentQueues {
     this.#modules = modules;
   }
 
-  /**
-   * Runs a step of a transaction. Two kinds wait in the key's queue (`waitsForIntents`): `reject`, and a `lock` to
-   * which the coordinator has given the transaction's start time, `waitsSinceMs`. Any other `lock` fails if the key is
-   * taken.
-   */
+  /** Runs a step of a transaction. A `lock` that does not wait (`waitsForIntents`) fails if the key is taken. */
   async runStep(
     request: SequencerRequest,
     deadline: Deadline,
     run: () => Promise<SequencerResponse>,
   ): Promise<SequencerResponse> {
     const { key, step } = request;
-    const queue = step?.kind === "lock" ? this.#queues.get(keyTextOf(key)) : undefined;
-    // A repeated lock must not queue behind those that wait for its own intent. The ids are compared by prefix, because
-    // the id on the primary key has a suffix, which keeps a delayed step from reviving an aborted transaction.
-    const isHolder = step?.kind === "lock" && queue?.intentId?.startsWith(step.id) === true;
-    let response: SequencerResponse;
-    if (isHolder) response = await run();
-    else if (waitsForIntents(step)) response = await this.wait(request, deadline, run);
-    else if (queue === undefined) response = await run();
-    // A lock that does not wait fails if others are queued, so that it cannot overtake them.
-    else return { kind: "step", result: { isApplied: false } };
-    if (response.kind === "step") this.#wake(key, response.result.intent);
-    return response;
+    if (step?.kind === "lock") {
+      const queue = this.#queues.get(keyTextOf(key));
+      // A repeated lock must not queue behind those that wait for its own intent. The id on a primary has a suffix.
+      const isHolder = queue?.state.intents.some(({ id }) => id.startsWith(step.id)) === true;
+      if (!isHolder && waitsForIntents(step)) return this.wait(request, deadline, run);
+      if (!isHolder && queue?.isHeldBack(this.#waiterOf(request)) === true) return BUSY;
+    }
+    let response = await run();
+    if (response.kind === "locked") {
+      if (waitsForIntents(step)) return this.wait(request, deadline, run, response);
+      // What was in its way has left in the same proposal.
+      deadline.halve();
+      response = await run();
+    }
+    this.noteServed(request, response);
+    return response.kind === "locked" ? BUSY : response;
+  }
+
+  /** To be called for an operation that has run without waiting. It may have freed the key, or had a place kept. */
+  noteServed(request: SequencerRequest, response: SequencerResponse): void {
+    const queue = this.#queues.size === 0 ? undefined : this.#queues.get(keyTextOf(request.key));
+    if (queue === undefined) return;
+    queue.state = locksIn(response) ?? queue.state;
+    // A query comes from a reader, not from the attempt that it names.
+    if (request.step?.kind !== "query") queue.removeBarriersOf(nameOf(request));
+    this.#advance(request.key, queue);
   }
 
   /**
@@ -93,7 +93,7 @@ export class IntentQueues {
    * @param blocked its `locked` response, if the caller has already run it once
    */
   async wait(
-    { key, step }: SequencerRequest,
+    request: SequencerRequest,
     deadline: Deadline,
     run: () => Promise<SequencerResponse>,
     blocked?: SequencerResponse,
@@ -102,32 +102,62 @@ export class IntentQueues {
     // `endsAt` is the request's full deadline. The proposer uses only half of that time, so that the coordinator can
     // still try another replica. Waiting for at most a quarter stays well within that half.
     const until = clock.now() + Math.min(WAIT_MS_MAX, (deadline.endsAt - clock.now()) / 4);
-    const beganAtMs = (step?.kind === "lock" ? step.waitsSinceMs : undefined) ?? PLAIN_WRITE;
-    const waiter: Waiter = { beganAtMs, wake: undefined };
-    const id = keyTextOf(key);
-    const queue = this.#queues.get(id) ?? { waiters: [], intentId: undefined };
-    const { waiters } = queue;
-    const at = waiters.findLastIndex((other) => other.beganAtMs <= beganAtMs) + 1;
-    waiters.splice(at, 0, waiter);
-    this.#queues.set(id, queue);
+    const { key } = request;
+    const waiter = this.#waiterOf(request);
+    const queue = this.#queues.get(keyTextOf(key)) ?? new IntentQueue();
+    this.#queues.set(keyTextOf(key), queue);
+    queue.removeBarriersOf(waiter.name);
+    queue.add(waiter);
+    let isExpectedBack = false;
     try {
       // A release by another proposer wakes no one here. It is noticed because waiters time out, their coordinators ask
-      // again, and one that arrives at the head of the queue tries at once. Plain writes always do.
-      const triesAtOnce = at === 0 || beganAtMs === PLAIN_WRITE;
-      let response = blocked ?? (triesAtOnce ? await run() : LOCKED);
-      while (response.kind === "locked") {
-        queue.intentId = response.intent?.id ?? queue.intentId;
-        if (response.intent !== undefined) this.#resolveIfOverdue(key, response.intent);
-        if (!(await this.#sleep(waiter, until))) return LOCKED;
+      // again, and one that nobody holds back tries at once.
+      let response = blocked ?? (queue.isHeldBack(waiter) ? LOCKED : await run());
+      for (;;) {
+        queue.state = locksIn(response) ?? queue.state;
+        if (response.kind !== "locked") return response;
+        this.#resolveBlockers(key, waiter, queue);
+        const sleeping = this.#sleep(waiter, until);
+        // The proposal that blocked it may also have freed the key.
+        queue.wake();
+        const isWoken = (await sleeping) && clock.now() < until;
+        // The holder of a ticket comes back to redeem it, and must not find the key taken by readers again.
+        isExpectedBack = !isWoken || waiter.claim === "ticket";
+        if (!isWoken) return LOCKED;
         // Allow this try half of the time until `endsAt`, as for a new request.
         deadline.halve();
         response = await run();
       }
-      return response;
     } finally {
-      waiters.splice(waiters.indexOf(waiter), 1);
-      if (waiters.length === 0) this.#queues.delete(id);
+      if (isExpectedBack && waiter.claim !== "shared") this.#keepPlace(key, waiter, queue);
+      else queue.remove(waiter);
+      this.#advance(key, queue);
     }
+  }
+
+  #waiterOf(request: SequencerRequest): Waiter {
+    const lock = request.step?.kind === "lock" ? request.step : undefined;
+    const sharesIntents = isFinal(this.#modules.clusterConfig(), FEATURES["shared-intents"].since);
+    return {
+      name: nameOf(request),
+      claim: claimOf(lock, sharesIntents),
+      beganAtMs: lock?.waitsSinceMs ?? Infinity,
+      wounds: lock?.wounds === true,
+    };
+  }
+
+  /** Otherwise new readers would take the key during each round trip to the writer's coordinator. */
+  #keepPlace(key: RecordKey, waiter: Waiter, queue: IntentQueue): void {
+    if (queue.barriers.length >= BARRIERS_MAX) return queue.remove(waiter);
+    waiter.barrier = this.#modules.clock.after(BARRIER_MS, () => {
+      queue.remove(waiter);
+      this.#advance(key, queue);
+    });
+  }
+
+  #advance(key: RecordKey, queue: IntentQueue): void {
+    if (queue.isEmpty) this.#queues.delete(keyTextOf(key));
+    else queue.wake();
   }
 
   /** @returns whether it was woken in time */
@@ -144,32 +174,25 @@ export class IntentQueues {
     });
   }
 
-  /**
-   * Wakes the waiters that can proceed, given the key's intent after a step:
-   *
-   * - A pending intent: none.
-   * - A commit record: the plain writes.
-   * - No intent: the plain writes, which sort first, and the oldest transaction.
-   */
-  #wake(key: RecordKey, intent: Intent | undefined): void {
-    const queue = this.#queues.get(keyTextOf(key));
-    if (queue === undefined) return;
-    queue.intentId = intent?.id;
-    if (locksKey(intent)) return;
-    for (const { beganAtMs, wake } of queue.waiters) {
-      if (beganAtMs === PLAIN_WRITE || intent === undefined) wake?.();
-      // Stops at the oldest transaction: only one can get the lock.
-      if (beganAtMs > PLAIN_WRITE) return;
+  /** Ends the transactions in the waiter's way that are overdue, or that it may wound. */
+  #resolveBlockers(key: RecordKey, waiter: Waiter, queue: IntentQueue): void {
+    const isHeldBack = queue.isHeldBack(waiter);
+    if (isHeldBack && !waiter.wounds) return;
+    const wallMs = this.#modules.clock.wallMs();
+    // Behind a writer, a shared lock in effect waits for the other readers too, and one of them may be waiting for it.
+    for (const intent of blockersOf(isHeldBack ? "exclusive" : waiter.claim, queue.state)) {
+      const leftMs = intent.overdueAtMs - wallMs;
+      // No intent is given more than `PATIENCE_MS_MAX`. If more is left, the clocks were set back.
+      const isOverdue = leftMs <= 0 || leftMs > PATIENCE_MS_MAX;
+      if (isOverdue || (waiter.wounds && mayWound(waiter.name, intent.id)))
+        this.#resolve(key, intent);
     }
   }
 
-  #resolveIfOverdue(key: RecordKey, intent: Intent): void {
+  #resolve(key: RecordKey, intent: Intent): void {
     const { clock } = this.#modules;
     const id = intent.id + keyTextOf(key);
-    const leftMs = intent.overdueAtMs - clock.wallMs();
-    // No intent is given more than `PATIENCE_MS_MAX`. If more is left, the clocks were set back: treat it as overdue.
-    const isOverdue = leftMs <= 0 || leftMs > PATIENCE_MS_MAX;
-    if (!isOverdue || this.#resolving.has(id)) return;
+    if (this.#resolving.has(id)) return;
     const limits = { until: clock.now() + RESOLVE_MS_MAX };
     this.#resolving.add(id);
     // A failure is ignored: the next waiter, or the background recovery, tries again.
@@ -180,4 +203,13 @@ export class IntentQueues {
 }
 
 /** Says that the operation still has to wait, without naming an intent. */
-const LOCKED: SequencerResponse = { kind: "locked", intent: undefined };
+const LOCKED: SequencerResponse = { kind: "locked" };
+const BUSY: SequencerResponse = { kind: "step", result: { isApplied: false } };
+
+function nameOf({ step, identity }: SequencerRequest): string {
+  return attemptOfStep(step) ?? identity.writeId;
+}
+
+function locksIn(response: SequencerResponse): LockState | undefined {
+  return response.kind === "step" || response.kind === "locked" ? response.locks : undefined;
+}

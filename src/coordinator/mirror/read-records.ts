@@ -14,6 +14,7 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import type { ChangesModules, ChangesPlan } from "../changes/plan.ts";
 import { resolveChanges } from "../changes/resolve-changes.ts";
 import { encodeStrong } from "../../core/version/strong/strong-record.ts";
+import { NO_INTENTS } from "../../core/version/strong/intent-list.ts";
 
 // Reads the full records that a mirror sends to its other site, the peer: the second cluster that replicates the
 // bucket. A key is read from all of its available replicas, in groups with one message per member, and is repaired
@@ -192,11 +193,11 @@ export async function resolveRecords(
  * Removes a transaction's lock or commit record. The transaction is decided here, and the peer gets only its result.
  */
 function withoutIntent({ key, record }: KeyedRecord): KeyedRecord {
-  if (record.mode !== "strong" || record.intent === undefined) return { key, record };
+  if (record.mode !== "strong" || record.intents.length === 0) return { key, record };
   const { promised, accepted, registerValue, window } = record;
   return {
     key,
-    record: encodeStrong(key, { promised, accepted, registerValue, window, intent: undefined }),
+    record: encodeStrong(key, { promised, accepted, registerValue, window, intents: NO_INTENTS }),
   };
 }
 

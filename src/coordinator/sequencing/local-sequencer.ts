@@ -195,7 +195,7 @@ export class LocalSequencer implements Sequencer {
       if (paused !== undefined) {
         await paused;
         // `hold` waits only briefly, so the pause may go on. `locked` makes the coordinator forward the write again.
-        value = { kind: "locked", intent: undefined };
+        value = { kind: "locked" };
       } else if (request.step === undefined) {
         value = await this.#run(request, deadline);
         // A transaction holds the key. Queue behind it, and run again when it releases the key.
@@ -206,6 +206,7 @@ export class LocalSequencer implements Sequencer {
             () => this.#run(request, deadline),
             value,
           );
+        else this.#intents.noteServed(request, value);
       } else {
         value = await this.#intents.runStep(request, deadline, () => this.#run(request, deadline));
       }
@@ -406,6 +407,8 @@ function planOf(
     deadline,
     properties,
     configVersion: version,
+    sharesIntents:
+      step !== undefined && isFinal({ finalisation }, FEATURES["shared-intents"].since),
     mirror: mirrorOfKey({ mirrors }, key),
   };
 }

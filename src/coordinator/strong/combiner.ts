@@ -6,7 +6,9 @@ import { IncrementBatch, type IncrementPlan } from "./increment-batch.ts";
 import type { BatchModules } from "./operation-batch.ts";
 import type { Proposer } from "./proposer.ts";
 import { WriteBatch } from "./write-batch.ts";
-import { StepBatch } from "./step-batch.ts";
+import { StepBatch } from "./steps/step-batch.ts";
+import { addsWriteId, attemptOfStep, claimOf } from "../../core/messages/transaction-step.ts";
+import { INTENTS_MAX } from "../../core/version/strong/intent-list.ts";
 
 /**
  * Limit on the operations in one proposal. A counter remembers the write ids of its last 1,024 increments. This is well
@@ -36,7 +38,7 @@ interface Joiner {
 interface Group {
   readonly leader: SequencerPlan;
   readonly joined: Joiner[];
-  /** How many operations of the group, including the leader, are not reads. */
+  /** How many operations of the group, including the leader, may add a write id. */
   writes: number;
 }
 
@@ -57,9 +59,12 @@ interface Group {
  */
 export class Combiner {
   readonly #modules: CombinerModules;
-  /** The groups that can still be joined: per key, one for an `IncrementBatch` and one for a `WriteBatch`. */
+  /** The groups that can still be joined: per key, one for each kind of batch. */
   readonly #openIncrements = new Map<string, Group>();
   readonly #openOthers = new Map<string, Group>();
+  readonly #openSteps = new Map<string, Group>();
+  /** Apart from the other steps, because a full disk refuses tickets, but must accept releases. */
+  readonly #openTickets = new Map<string, Group>();
 
   constructor(modules: CombinerModules) {
     this.#modules = modules;
@@ -70,7 +75,7 @@ export class Combiner {
     if (!isCombinable(plan)) return this.#runAlone(plan);
     const group = this.#openGroupsFor(plan).get(plan.keyId);
     if (group === undefined || !this.#canJoin(group, plan)) return this.#lead(plan);
-    if (plan.action === "write") group.writes += 1;
+    if (isWrite(plan)) group.writes += 1;
     plan.deadline.restoreFullTimeout();
     return new Promise((resolve) => {
       group.joined.push({ plan, resolve });
@@ -83,7 +88,14 @@ export class Combiner {
     if (joined.length + 1 >= GROUP_OPERATIONS_MAX) return false;
     // Increments have their own, longer list of write ids, so `COMBINED_WRITES_MAX` does not apply to them.
     if (isIncrement(plan)) return true;
-    if (plan.action === "write" && writes >= COMBINED_WRITES_MAX) return false;
+    if (isWrite(plan) && writes >= COMBINED_WRITES_MAX) return false;
+    if (plan.step !== undefined) {
+      if (joined.length + 1 >= INTENTS_MAX) return false;
+      // An id includes the proposal's ballot, so one proposal must not place, remove and again place an intent.
+      const attempt = attemptOfStep(plan.step);
+      const isOfAttempt = ({ step }: SequencerPlan): boolean => attemptOfStep(step) === attempt;
+      if (isOfAttempt(leader) || joined.some((it) => isOfAttempt(it.plan))) return false;
+    }
     // A group waits by its leader's deadline, and proposes by the latest one, so the deadlines must be similar.
     // Otherwise an operation with a short timeout, such as a lock's renewal, could fail too late to try another
     // replica, or be applied long after its client gave up.
@@ -98,7 +110,7 @@ export class Combiner {
   }
 
   async #lead(leader: SequencerPlan): Promise<SequencerResponse> {
-    const group: Group = { leader, joined: [], writes: leader.action === "write" ? 1 : 0 };
+    const group: Group = { leader, joined: [], writes: isWrite(leader) ? 1 : 0 };
     this.#openGroupsFor(leader).set(leader.keyId, group);
     let unlock: () => void;
     try {
@@ -139,12 +151,14 @@ export class Combiner {
     { writes }: Group,
   ): SequencerResponse | Promise<SequencerResponse> {
     const mayRetry = plan.action === "read" && writes > 0 && !plan.deadline.passed;
-    if (response.kind !== "failed" || !mayRetry) return response;
+    if (response.kind !== "failed" || !mayRetry || plan.step !== undefined) return response;
     plan.deadline.halve();
     return this.#runAlone(plan);
   }
 
   #openGroupsFor(plan: SequencerPlan): Map<string, Group> {
+    if (plan.step !== undefined)
+      return plan.action === "write" ? this.#openTickets : this.#openSteps;
     return isIncrement(plan) ? this.#openIncrements : this.#openOthers;
   }
 
@@ -172,9 +186,7 @@ export class Combiner {
     const plan = plans.reduce((a, b) => (b.deadline.endsAt > a.deadline.endsAt ? b : a));
     if (plan !== plans[0]) plan.deadline.halve();
     const { proposer, telemetry } = this.#modules;
-    // A transaction's step is always alone in `plans`.
-    if (plan.step !== undefined)
-      return proposer.propose(plan, new StepBatch(plan, plan.step, this.#modules));
+    if (plan.step !== undefined) return proposer.propose(plan, new StepBatch(plans, this.#modules));
     const areIncrements = plans.every(isIncrement);
     if (plans.length > 1) {
       for (const { action } of plans) {
@@ -189,16 +201,23 @@ export class Combiner {
 }
 
 /**
- * Repairs and the steps of transactions are never combined. Nor is a conditional increment: its response reports the
- * register, which other increments in the proposal would change.
+ * Repairs are never combined. Nor is a conditional increment: its response reports the register, which other increments
+ * in the proposal would change. Nor is an exclusive lock, whose write a replica may refuse along with its whole group.
  */
 function isCombinable(plan: SequencerPlan): boolean {
-  if (plan.action === "repair" || plan.step !== undefined) return false;
+  const { action, step, sharesIntents = false } = plan;
+  if (action === "repair") return false;
+  if (step !== undefined)
+    return sharesIntents && step.kind !== "reject" && claimOf(step, sharesIntents) !== "exclusive";
   return plan.condition === undefined || !isIncrement(plan);
 }
 
+function isWrite({ action, step }: SequencerPlan): boolean {
+  return step === undefined ? action === "write" : addsWriteId(step);
+}
+
 function isIncrement(plan: SequencerPlan): plan is IncrementPlan {
-  return plan.update?.kind === "increment" && plan.action === "write";
+  return plan.update?.kind === "increment" && plan.action === "write" && plan.step === undefined;
 }
 
 function responseAt(responses: readonly SequencerResponse[], at: number): SequencerResponse {

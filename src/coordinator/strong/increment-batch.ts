@@ -36,7 +36,7 @@ export interface IncrementPlan extends SequencerPlan {
 }
 
 /** What the prepare phase found: the value, a transaction's lock (`intent`), and the window and history (see below). */
-type Register = Pick<Prepared, "registerValue" | "history" | "intent" | "window">;
+type Register = Pick<Prepared, "registerValue" | "history" | "intents" | "window">;
 
 /**
  * `counted`: this round applies the increment. `known`: an earlier attempt or round did. `unmet`: its condition failed.
@@ -202,7 +202,7 @@ export class IncrementBatch implements OperationBatch {
   }
 
   #counterIn(
-    { registerValue, window, history, intent }: Register,
+    { registerValue, window, history, intents }: Register,
     live: Version | undefined,
   ): CounterState {
     // Use `hasHistory` as it was when the batch was created, not as `windowLimits` has it now. If it has become true
@@ -216,7 +216,7 @@ export class IncrementBatch implements OperationBatch {
       history: hasHistory ? history : undefined,
       recent: registerValue?.recent ?? EMPTY_BYTES,
       live,
-      locked: lockedOutcome({ intent }),
+      locked: lockedOutcome({ intents }),
       value: counterOf(live?.content),
     };
   }

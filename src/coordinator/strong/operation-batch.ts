@@ -9,7 +9,7 @@ import type { AssignedTimestamp, WriteModules } from "../rounds/assign-timestamp
 import type { ForwardPlan } from "../rounds/forward-plan.ts";
 import { writeFailure } from "../rounds/replicate.ts";
 import type { Prepared } from "./prepared.ts";
-import type { Intent } from "../../core/version/strong/intent.ts";
+import type { Intents } from "../../core/version/strong/intent-list.ts";
 import type { WindowLimits } from "../../core/version/strong/increment-window.ts";
 
 export interface BatchModules extends Pick<WriteModules, "clock" | "telemetry" | "timestamps"> {
@@ -24,8 +24,8 @@ export interface BatchModules extends Pick<WriteModules, "clock" | "telemetry" |
 /** The next state of the register, which is the key's Paxos state. */
 export interface Applied {
   readonly registerValue: LwwRecord | undefined;
-  /** A transaction's lock or commit record on the key. Absent: it stays as it is. `none`: it is removed. */
-  readonly intent?: Intent | "none";
+  /** Absent: they stay as they are. */
+  readonly intents?: Intents;
   /** The counter's encoded window. Set if increments were applied. */
   readonly window?: Uint8Array;
 }
@@ -51,8 +51,8 @@ export interface OperationBatch {
   readonly preparePurpose?: WritePurpose;
   /** The members that are added to the key's recent writes if they are applied. */
   readonly writes?: readonly ForwardPlan[];
-  /** Whether the batch may apply a transaction's write. That adds one recent write, which is not among `writes`. */
-  readonly commitsStagedWrite?: boolean;
+  /** How many recent writes it may add, if not one for each of `writes`: a lock looks an id up, and a commit adds it. */
+  readonly addedIdsMax?: number;
   /** Like `writes`, for a counter's window. Undefined until the cluster keeps increments in the write history. */
   readonly increments?: readonly ForwardPlan[] | undefined;
   /**

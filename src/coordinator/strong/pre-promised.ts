@@ -83,12 +83,11 @@ export class PrePromisedBallots {
     // Acceptors reject timestamps up to their write fence, which tombstone GC raises. Some member's fence has reached
     // `agedUpTo` (which is not only for counters' windows), so a ballot that old is not worth trying.
     if (promisedAt <= windowLimits().agedUpTo) return undefined;
-    const { intent } = last.record;
     // Old versions (see `AGE_MS_MAX`) come from an expiry, from a mirrored cluster, or from an overdue transaction.
     const mayStoreOldVersion =
       expiring !== undefined ||
       mirror !== undefined ||
-      (intent !== undefined && this.#isOld(intent.timestamp));
+      last.record.intents.some(({ timestamp }) => this.#isOld(timestamp));
     return mayStoreOldVersion && this.#isOld(promisedAt) ? undefined : last;
   }
 

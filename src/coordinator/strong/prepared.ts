@@ -7,22 +7,21 @@ import { timestampOfBallot, type Ballot } from "../../core/version/strong/ballot
 import type { Instant } from "../../ports/clock.ts";
 import type { RegisterHistory } from "./register-history.ts";
 import { findRecent, newestListed, type KnownWrite } from "../../core/version/recent-writes.ts";
-import { locksKey, type Intent } from "../../core/version/strong/intent.ts";
+import { locksKey } from "../../core/version/strong/intent.ts";
 import type { ForwardPlan } from "../rounds/forward-plan.ts";
+import type { LockState } from "../../core/version/strong/intent-list.ts";
 
 /**
  * The result of the Paxos prepare phase for a `strong` key, on which the accept phase builds the next value. A majority
  * has promised this ballot, and has accepted nothing newer than `registerValue`. The register is the key's Paxos state.
  * Besides the value, it lists the ids of the latest writes (`recent`), so that a retry is not applied twice.
  */
-export interface Prepared {
+export interface Prepared extends LockState {
   readonly ballot: Ballot;
   /** undefined: the key was never written, or its register was garbage-collected. */
   readonly registerValue: LwwRecord | undefined;
   /** Only for a counter: its recent increments, encoded, by which a retried one is recognised. */
   readonly window: Uint8Array | undefined;
-  /** A transaction's lock or commit record on the key. */
-  readonly intent: Intent | undefined;
   /**
    * The latest time at which the lease (the TTL) in `registerValue` ends; undefined if it has none, or that is unknown.
    * It is on this node's monotonic clock that stops during a suspend (`awakeNow`).
@@ -75,9 +74,9 @@ export function findEarlierAttempt(
 
 /** The outcome of any new write while a transaction holds the key. */
 export function lockedOutcome({
-  intent,
-}: Pick<Prepared, "intent">): { readonly kind: "locked"; readonly intent: Intent } | undefined {
-  return locksKey(intent) ? { kind: "locked", intent } : undefined;
+  intents,
+}: LockState): { readonly kind: "locked"; readonly locks: LockState } | undefined {
+  return intents.some(locksKey) ? { kind: "locked", locks: { intents } } : undefined;
 }
 
 /** The tombstone that replaces an expired value. It derives from the value alone, so all proposers make the same. */

@@ -24,7 +24,7 @@ import {
 import { writeFailure } from "../rounds/replicate.ts";
 import { quorumFailure } from "../rounds/replica-selector.ts";
 import { expiryOf, nextTimestamp, withoutCollectable, type Prepared } from "./prepared.ts";
-import type { Applied, BatchModules, OperationBatch } from "./operation-batch.ts";
+import type { BatchModules, OperationBatch } from "./operation-batch.ts";
 import type { VoteRounds } from "./vote-rounds.ts";
 import { bucketWatermark, isWritable } from "../../core/mirror/mirror.ts";
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
@@ -33,6 +33,7 @@ import type { EvictedWrites } from "../../ports/write-history.ts";
 import { reportedHistory } from "./register-history.ts";
 import { locksKey } from "../../core/version/strong/intent.ts";
 import type { VoteRequest } from "../../core/messages/vote.ts";
+import { NO_INTENTS } from "../../core/version/strong/intent-list.ts";
 
 /** How long a proposer waits for promises beyond the majority, if it needs them to tell whether a write is a retry. */
 const LATE_PROMISE_POLLS = 10;
@@ -76,7 +77,7 @@ export interface Decided {
  * acceptors' monotonic timers, and is counted from when their promises arrived (`leaseEndsAt`): a delay can only make
  * the lease end later.
  *
- * Besides the value (`registerValue`), a register holds a transaction's lock or commit record (`intent`), and the write
+ * Besides the value (`registerValue`), a register holds the locks and other `intents` of transactions, and the write
  * ids (idempotency keys) by which a retry is recognised. An id is in one of three places:
  *
  * - `recent`, in the value: the key's last 16 writes.
@@ -149,7 +150,7 @@ export class Proposal {
       ballot,
       registerValue: this.#valueIn(found),
       window: found?.window,
-      intent: found?.intent,
+      intents: found?.intents ?? NO_INTENTS,
       leaseEndsAt: leaseLeftMs === undefined ? undefined : awakeNow(clock) + leaseLeftMs,
       // The value found is known to be on a majority: this node decided it, or every promise has reported it.
       isDecided: isStillLast || quorum.isUnanimous,
@@ -180,7 +181,7 @@ export class Proposal {
 
   /** A value that had expired by the GC watermark becomes its tombstone, unless a transaction has locked it. */
   #valueIn(found: StrongRecord | undefined): LwwRecord | undefined {
-    if (locksKey(found?.intent)) return found.registerValue;
+    if (found?.intents.some(locksKey) === true) return found.registerValue;
     const { key, mirror } = this.#plan;
     const watermark = bucketWatermark(mirror, this.#modules.highestWatermark());
     return withoutCollectable(key, found?.registerValue, watermark);
@@ -205,16 +206,13 @@ export class Proposal {
       // Accepting has also promised the next ballot, so no second prepare phase is needed.
       return this.decide({ ...prepared, ballot: confirmation.record.promised, isDecided: true });
     }
-    const { expired, live } = this.#currentIn(prepared);
+    const { found, expired, live } = this.#currentIn(prepared);
     // Reuse the ballot's timestamp, unless a value is about to expire permanently: the clock may have jumped, and
     // `assignTimestamp` then throws `clock-unsafe`. There is also none to reuse if the prepare phase was skipped.
     // `latest` is the highest timestamp that a correct clock could show; a new TTL starts no later than that.
     const reused = expired === undefined ? this.#assigned : undefined;
     const assigning = reused ?? assignTimestamp(this.#plan, this.#modules.timestamps);
     const { timestamp, latest } = assigning instanceof Promise ? await assigning : assigning;
-    // Once a client has seen the version as expired, no node may return it, whatever its clock says.
-    const found =
-      expired === undefined ? prepared : { ...prepared, registerValue: expiryOf(key, expired) };
     const applied = this.#batch.apply(found, live, {
       timestamp: nextTimestamp(found, timestamp),
       latest,
@@ -223,13 +221,13 @@ export class Proposal {
     // The window outlives the counter: a retry must be recognised after a PUT, a DELETE or the expiry, too. Aged
     // entries need no history, because no attempt of them is expected any more.
     const window = applied?.window ?? withoutAged(prepared.window, this.#modules.windowLimits);
-    const intent = intentAfter(applied, prepared);
+    const intents = applied?.intents ?? prepared.intents;
     const leaseEndsAt = leaseEndOf(next, prepared, awakeNow(clock));
     if (buggify("pause-before-write")) await sleep(clock, BUGGIFY_PAUSE_MS);
     // Before its first accept, a proposal has only half of the timeout, so that another replica can be tried.
     // `restoreFullTimeout` gives it the rest.
     deadline.restoreFullTimeout();
-    const request = this.#acceptOf(prepared.ballot, { registerValue: next, window, intent });
+    const request = this.#acceptOf(prepared.ballot, { registerValue: next, window, intents });
     const votes = await this.#vote(request);
     if (votes === undefined) return undefined;
     const { record } = request;
@@ -244,11 +242,17 @@ export class Proposal {
   /** The accept request also asks for a promise of the next ballot, so the key's next proposal can skip phase 1. */
   #acceptOf(
     ballot: Ballot,
-    { registerValue, window, intent }: Pick<Prepared, "registerValue" | "intent" | "window">,
+    { registerValue, window, intents }: Pick<Prepared, "registerValue" | "intents" | "window">,
   ): Extract<VoteRequest, { kind: "accept" }> {
     const { key } = this.#plan;
     const promised = ballotAfter(ballot);
-    const record = encodeStrong(key, { promised, accepted: ballot, registerValue, window, intent });
+    const record = encodeStrong(key, {
+      promised,
+      accepted: ballot,
+      registerValue,
+      window,
+      intents,
+    });
     return { kind: "accept", key, record, purpose: this.#batch.purpose };
   }
 
@@ -262,31 +266,37 @@ export class Proposal {
 
   /** Whether the batch is a no-op if the register still contains the value that the prepare phase found. */
   changesNothing(prepared: Prepared): boolean {
-    const { expired, live } = this.#currentIn(prepared);
-    return expired === undefined && this.#batch.changesNothing(prepared, live);
+    const { found, expired, live } = this.#currentIn(prepared);
+    return expired === undefined && this.#batch.changesNothing(found, live);
   }
 
   /**
    * Whether the register's value is live or has expired. Both are undefined for a tombstone, and for a key that was
-   * never written.
+   * never written. `found` is the register as the batch gets it.
    */
-  #currentIn({ registerValue, intent, leaseEndsAt }: Prepared): {
+  #currentIn(prepared: Prepared): {
+    readonly found: Prepared;
     readonly expired: LwwRecord | undefined;
     readonly live: Version | undefined;
   } {
+    const { registerValue, intents } = prepared;
+    const live = registerValue?.isDeleted === false ? registerValue.version : undefined;
+    if (registerValue === undefined || !this.#isDue(prepared))
+      return { found: prepared, expired: undefined, live };
+    // A value does not expire while a transaction has locked the key: it has checked that value, and may still commit.
+    if (intents.some(locksKey))
+      return { found: { ...prepared, isDue: true }, expired: undefined, live };
+    // Once a client has seen the version as expired, no node may return it, whatever its clock says.
+    const found = { ...prepared, registerValue: expiryOf(this.#plan.key, registerValue) };
+    return { found, expired: registerValue, live: undefined };
+  }
+
+  #isDue({ registerValue, leaseEndsAt }: Prepared): boolean {
     // A read-only mirror of another cluster's bucket expires nothing, because that cluster may be renewing the value.
-    // Nor does a value expire while a transaction has locked the key: it has checked that value, and may still commit.
-    if (registerValue?.expires === true && isWritable(this.#plan.mirror) && !locksKey(intent)) {
-      const { clock } = this.#modules;
-      const leftMs = leaseEndsAt === undefined ? undefined : leaseEndsAt - awakeNow(clock);
-      const hasExpired =
-        expiresInMs(registerValue.version, { leftMs, wallMs: clock.wallMs() }) <= 0;
-      if (hasExpired) return { expired: registerValue, live: undefined };
-    }
-    return {
-      expired: undefined,
-      live: registerValue?.isDeleted === false ? registerValue.version : undefined,
-    };
+    if (registerValue?.expires !== true || !isWritable(this.#plan.mirror)) return false;
+    const { clock } = this.#modules;
+    const leftMs = leaseEndsAt === undefined ? undefined : leaseEndsAt - awakeNow(clock);
+    return expiresInMs(registerValue.version, { leftMs, wallMs: clock.wallMs() }) <= 0;
   }
 
   /** @returns the quorum; undefined if preempted */
@@ -357,13 +367,8 @@ function mayHaveEvictedIds(found: StrongRecord | undefined): boolean {
 /** Whether the ids that the batch adds may push older ones out of the register. */
 function mayEvictIds(batch: OperationBatch, { registerValue, window }: Prepared): boolean {
   if (batch.increments !== undefined) return window !== undefined;
-  const addedIds = batch.commitsStagedWrite === true ? 1 : (batch.writes?.length ?? 0);
+  const addedIds = batch.addedIdsMax ?? batch.writes?.length ?? 0;
   return addedIds > 0 && !hasRoomFor(registerValue?.recent ?? EMPTY_BYTES, addedIds);
-}
-
-function intentAfter(applied: Applied | undefined, prepared: Prepared): Prepared["intent"] {
-  if (applied?.intent === undefined) return prepared.intent;
-  return applied.intent === "none" ? undefined : applied.intent;
 }
 
 /** By when the lease in the proposed value ends. A new one starts now, and an existing one keeps its end. */

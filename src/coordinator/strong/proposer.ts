@@ -104,7 +104,7 @@ export class Proposer {
       ballot: record.promised,
       registerValue: record.registerValue,
       window: record.window,
-      intent: record.intent,
+      intents: record.intents,
       leaseEndsAt,
       isDecided: true,
       history,

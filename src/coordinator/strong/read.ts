@@ -12,7 +12,7 @@ import type { Target } from "../target.ts";
 import { confirmRegister, type RegisterRead } from "./confirm.ts";
 import { queryRegister, type RegisterPlan } from "./query-register.ts";
 import { hidesExpiredLease, isWritable } from "../../core/mirror/mirror.ts";
-import { mayHideWrite } from "../../core/version/strong/intent.ts";
+import { locksKey, mayHideWrite } from "../../core/version/strong/intent.ts";
 import { releaseIfEnded } from "../intents/resolve.ts";
 
 /**
@@ -39,7 +39,7 @@ export async function read(
   // raises the quorum by one, but is left out of the counts in the result.
   const plan = { key, preferenceList, extra, w: replicas.w, deadline };
   let found = await readRegister(plan, target, modules);
-  const intent = asRegister(found.record)?.intent;
+  const intent = asRegister(found.record)?.intents.find(locksKey);
   const limits = { until: deadline.endsAt, span: deadline.span };
   // One re-read is enough: this intent is gone by then, so any other belongs to a later transaction, and was placed
   // during this operation. The version under it was current at that moment, so returning it is linearizable.
@@ -72,7 +72,7 @@ export function readFrom(
   for (const { node, response } of replies) quorum.add(node, quorum.classify(response));
   if (quorum.verdict() !== "met" || needsProposal(quorum, target, timestamps)) return undefined;
   const { record, acked } = quorum.decided;
-  if (mayHideWrite(asRegister(record)?.intent)) return undefined;
+  if (asRegister(record)?.intents.some(mayHideWrite) === true) return undefined;
   return resultOf(
     { record, needed: replicas.w, acked: acked - extra },
     target,

@@ -32,11 +32,11 @@ import {
   type OperationBatch,
   type BatchModules,
 } from "./operation-batch.ts";
-import type { Intent } from "../../core/version/strong/intent.ts";
+import { NO_INTENTS, type LockState } from "../../core/version/strong/intent-list.ts";
 
 /**
  * `written`: this round applies the write. `known`: an earlier attempt or round did. `unmet`: its condition failed, or
- * a touch (a write that only changes the TTL) found no value. `locked`: a transaction holds the key with its `intent`.
+ * a touch (a write that only changes the TTL) found no value. `locked`: a transaction holds the key.
  */
 type Outcome =
   | {
@@ -46,7 +46,7 @@ type Outcome =
     }
   /** `found` is the key's state at the member's turn, which later members may replace. */
   | { readonly kind: "unmet"; readonly found: LwwRecord | undefined }
-  | { readonly kind: "locked"; readonly intent: Intent }
+  | { readonly kind: "locked"; readonly locks: LockState }
   | { readonly kind: "failed"; readonly error: KvError };
 
 /**
@@ -291,5 +291,5 @@ function unmetRecordOf(
 ): StrongRecord {
   const content = found?.version.content && { ...found.version.content, value: EMPTY_BYTES };
   const registerValue = found && encodeRecord(key, { ...found.version, content }, found.recent);
-  return encodeStrong(key, { promised, accepted, intent: undefined, registerValue });
+  return encodeStrong(key, { promised, accepted, intents: NO_INTENTS, registerValue });
 }

@@ -20,7 +20,7 @@ import { ttlMsOf, type Content } from "../version/version.ts";
 import { writeIdentity, type WriteIdentity } from "../version/write-identity.ts";
 import { errorBytes, parseError, parseJson } from "./error.ts";
 import { lastRegister } from "./vote.ts";
-import type { Intent } from "../version/strong/intent.ts";
+import type { LockState } from "../version/strong/intent-list.ts";
 import type { Step, StepResult } from "./transaction-step.ts";
 
 // The `forward` request and its response. A write to a `siblings` or `strong` key must run on one replica of the key,
@@ -91,12 +91,10 @@ export type SequencerResponse =
    * key's state, as a linearizable read would return it.
    */
   | { readonly kind: "unmet"; readonly acked: number; readonly record: StrongRecord | undefined }
-  | { readonly kind: "step"; readonly result: StepResult }
-  /**
-   * A transaction holds the key, and nothing was written. `intent` is that transaction's lock. It is not sent, so
-   * only the sequencer itself has it.
-   */
-  | { readonly kind: "locked"; readonly intent: Intent | undefined }
+  /** `locks` is the key's state after the proposal. It is not sent, so only the sequencer itself has it. */
+  | { readonly kind: "step"; readonly result: StepResult; readonly locks?: LockState }
+  /** A transaction holds the key, and nothing was written. */
+  | { readonly kind: "locked"; readonly locks?: LockState }
   | { readonly kind: "failed"; readonly error: KvError };
 
 export const USUAL_W = 0;
@@ -308,7 +306,7 @@ export function decodeSequencerResult(
   }
   if (kind === RESULT_STEP)
     return { kind: "ok", value: { kind: "step", result: parseJson(reader.rest()) as StepResult } };
-  if (kind === RESULT_LOCKED) return { kind: "ok", value: { kind: "locked", intent: undefined } };
+  if (kind === RESULT_LOCKED) return { kind: "ok", value: { kind: "locked" } };
   if (kind !== RESULT_FAILED) return decodeFailure(reader, kind);
   return { kind: "ok", value: { kind: "failed", error: parseError(reader.rest()) } };
 }

@@ -1,7 +1,8 @@
 import type { HlcTimestamp } from "../hlc.ts";
 import type { KnownWrite } from "../version/recent-writes.ts";
 import type { Condition } from "../version/strong/condition.ts";
-import type { Intent, KeyText } from "../version/strong/intent.ts";
+import { attemptOf, type Intent, type KeyText } from "../version/strong/intent.ts";
+import type { Claim } from "../version/strong/intent-list.ts";
 
 // The steps that a transaction's coordinator sends to the proposers of its keys. A key's proposer is the replica that
 // runs Paxos for it, and its register is its Paxos state.
@@ -16,7 +17,7 @@ import type { Intent, KeyText } from "../version/strong/intent.ts";
  */
 export type Step = LockStep | CommitStep | ReleaseStep | ForgetStep | QueryStep | RejectStep;
 
-/** Evaluates the key's check (`condition`), and places an intent unless the key has one. */
+/** Evaluates the key's check (`condition`), and places an intent unless another is in the way. */
 export interface LockStep {
   readonly kind: "lock";
   /**
@@ -35,8 +36,8 @@ export interface LockStep {
    */
   readonly reportsGrowth?: boolean | undefined;
   /**
-   * Set on one written key, the anchor, whose history of write ids is searched for earlier attempts of the transaction.
-   * Every attempt must lock the anchor, so at most one commits.
+   * Every written key searches its history of write ids for earlier attempts of the transaction. One of them, the
+   * anchor, must also be able to rule them out. Every attempt needs the anchor, so at most one commits.
    */
   readonly isAnchor: boolean;
   /** The hash of the whole transaction, which tells a retry from another use of the same write id. */
@@ -87,7 +88,7 @@ export interface ForgetStep {
 /** Changes nothing, and only reads the key's intent. */
 export interface QueryStep {
   readonly kind: "query";
-  /** The intent to report. Without it, the key's exclusive lock is reported. Release 0.8.0 ignores it. */
+  /** The intent to report. Default: the key's exclusive lock, or else its first intent. Release 0.8.0 ignores it. */
   readonly id?: string | undefined;
 }
 
@@ -146,4 +147,28 @@ export function waitsForIntents(step: Step | undefined): boolean {
   if (step?.kind === "lock") return step.waitsSinceMs !== undefined;
   if (step?.kind === "commit") return step.redeems !== undefined;
   return step === undefined || step.kind === "reject";
+}
+
+/**
+ * What a request needs of its key, if an intent can be in its way.
+ *
+ * @param sharesIntents whether the feature `shared-intents` is finalised. A ticket proves that it is.
+ */
+export function claimOf(step: Step | undefined, sharesIntents: boolean): Claim {
+  if (step?.kind !== "lock") return "write";
+  if (step.isTicket === true) return "ticket";
+  if (!sharesIntents) return "sole";
+  return step.writes || step.primary === undefined ? "exclusive" : "shared";
+}
+
+/** The attempt that a step belongs to, if it names one. */
+export function attemptOfStep(step: Step | undefined): string | undefined {
+  const id = step?.kind === "reject" ? undefined : step?.id;
+  return id === undefined ? undefined : attemptOf(id);
+}
+
+/** Whether the step may add an entry to the key's recent writes. */
+export function addsWriteId(step: Step): boolean {
+  if (step.kind === "release") return step.committedAt !== undefined;
+  return step.kind === "commit" || step.kind === "reject";
 }

@@ -9,6 +9,7 @@ import { isLabelled } from "../version/strong/lease-label.ts";
 import { isLease, kindOfLease, renewsLease, touchKeepsLease } from "../version/strong/lease.ts";
 import type { Update } from "../version/update.ts";
 import type { Content, Version } from "../version/version.ts";
+import { stagedIn } from "../version/strong/intent-list.ts";
 
 // Which writes are still accepted when a disk or a bucket's quota is full. Clients must be able to free space, so
 // deletes pass. So do small leases (locks, elections and registrations), because a consumer may have to take a lock
@@ -41,8 +42,8 @@ export function reserveWriteOf(request: RequestedWrite): ReserveWrite | undefine
 /** Classifies a record by its last write, so that replicas need no flag from the coordinator. */
 export function reserveWriteOfRecord(record: KvRecord): ReserveWrite | undefined {
   // A transaction has locked the key and staged its next version, so that version is the write.
-  if (record.mode === "strong" && record.intent?.kind === "pending" && record.intent.staged)
-    return record.intent.staged.isDeleted ? "delete" : undefined;
+  const staged = record.mode === "strong" ? stagedIn(record.intents) : undefined;
+  if (staged !== undefined) return staged.isDeleted ? "delete" : undefined;
   const values = record.versions.filter(({ content }) => content !== undefined);
   if (record.mode === "strong" && values.some(isLease))
     return values.every(isSmall) ? "lease" : undefined;

@@ -61,7 +61,7 @@ function changesAfter(record: SiblingsRecord, clusterWatermark: HlcTimestamp): b
  * the fence are rejected anyway.
  */
 function isReserved(record: StrongRecord, clusterWatermark: HlcTimestamp): boolean {
-  return record.intent !== undefined || timestampOfBallot(record.promised) > clusterWatermark;
+  return record.intents.length > 0 || timestampOfBallot(record.promised) > clusterWatermark;
 }
 
 /** Whether the record is empty, a tombstone, or a value that has expired by every member's clock. */

@@ -161,7 +161,7 @@ function strongWithoutValue(
     // `window` holds a counter's recent increments.
     window: withRecent ? record.window : undefined,
     // A transaction's lock stays, but without the value that it has staged.
-    intent: withoutStaged(record.intent),
+    intents: record.intents.map(withoutStaged),
   });
 }
 

@@ -1,12 +1,13 @@
 import type { BucketName } from "../../core/ids.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { PATIENCE_MS_MAX, type Intent } from "../../core/version/strong/intent.ts";
-import { sleep } from "../../ports/clock.ts";
+import { sleep, type Instant } from "../../ports/clock.ts";
 import { StorageError } from "../../ports/storage.ts";
 import { Worker } from "../background/worker.ts";
 import { INTENT_INDEX } from "../store/indexes/key-index.ts";
 import type { Store } from "../store/store.ts";
 import { repairOnLiveReplicas, Repairs, type RepairModules } from "./repairs.ts";
+import { awaitAll } from "../../coordinator/intents/resolve.ts";
 
 const SWEEP_INTERVAL_MS = 500;
 /** How long `drain` lets running transactions finish before it aborts them. */
@@ -54,7 +55,7 @@ export class IntentRecovery extends Worker {
       const isInGracePeriod = clock.now() < begun + DRAIN_GRACE_MS;
       const left = intents.keysUpTo(isInGracePeriod ? Infinity : begun, bucket);
       if (left.length === 0) return true;
-      if (!isInGracePeriod) recovery ??= this.#recoverAll(left);
+      if (!isInGracePeriod) recovery ??= this.#recoverAll(left, begun);
       await sleep(clock, DRAIN_POLL_MS);
     }
     return false;
@@ -66,13 +67,13 @@ export class IntentRecovery extends Worker {
     if (!intents.isComplete) await this.#loadIndex();
     // No transaction may make others wait for longer than `PATIENCE_MS_MAX`, so an older intent counts as abandoned.
     const overdueAt = clock.now() - PATIENCE_MS_MAX;
-    await this.#recoverAll(intents.keysUpTo(overdueAt));
+    await this.#recoverAll(intents.keysUpTo(overdueAt), overdueAt);
     telemetry.metrics.stuckIntents.with().set(intents.keysUpTo(overdueAt).length);
   }
 
-  #recoverAll(keys: readonly RecordKey[]): Promise<void> {
+  #recoverAll(keys: readonly RecordKey[], storedBy: Instant): Promise<void> {
     return this.#repairs.run(keys, {
-      repair: (key) => this.#recover(key),
+      repair: (key) => this.#recover(key, storedBy),
       isEnded: () => this.isStopped,
       onFailure: () => {
         // The next sweep finds the key again.
@@ -95,21 +96,23 @@ export class IntentRecovery extends Worker {
   }
 
   /** @returns the size of the record, by which `Repairs` limits how many run at once; 0 if nothing was resolved */
-  async #recover(key: RecordKey): Promise<number> {
+  async #recover(key: RecordKey, storedBy: Instant): Promise<number> {
     const { clock, resolve, store } = this.#modules;
     const readAt = clock.now();
     const [found] = await store.stored.getMany([key]);
     // The whole record cannot be read now. The key stays in the index for the next sweep.
     if (found?.kind !== "full") return 0;
     const { record } = found;
-    if (record?.mode !== "strong" || record.intent === undefined) {
+    if (record?.mode !== "strong" || record.intents.length === 0) {
       // The index is out of date. `dismiss` drops the key from memory, unless it has got a new intent since `readAt`.
       // Rewriting the record drops the entry on disk.
       store.intents.dismiss(key, readAt);
       await store.commits.maintain({ kind: "rewrite", key });
       return 0;
     }
-    await resolve(key, record.intent);
+    // The key's later intents belong to transactions that may well be running.
+    const old = record.intents.filter(({ id }) => store.intents.wasStoredBy(storedBy, key, id));
+    await awaitAll(old.map((intent) => resolve(key, intent)));
     // If the other replicas resolved it long ago, `resolve` wrote nothing, and only a repair removes the intent here.
     if (!this.isStopped) await repairOnLiveReplicas(key, this.#modules);
     return record.bytes.length;

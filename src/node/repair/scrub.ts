@@ -373,8 +373,9 @@ export class Scrub extends Worker {
    * Otherwise a mirror (a copy of the bucket in another cluster) would drop the version as too old.
    */
   #holdsBackWatermark(record: KvRecord): boolean {
-    const intent = record.mode === "strong" ? record.intent : undefined;
-    return locksKey(intent) && intent.timestamp <= this.#modules.tombstoneGc.highestFence;
+    if (record.mode !== "strong") return false;
+    const { highestFence } = this.#modules.tombstoneGc;
+    return record.intents.some((intent) => locksKey(intent) && intent.timestamp <= highestFence);
   }
 
   /**

@@ -12,6 +12,7 @@ import type { ReplicaWrite } from "../../ports/peer-handler.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { isWritable, mirrorOfKey, type MirrorConfig } from "../../core/mirror/mirror.ts";
+import { NO_INTENTS } from "../../core/version/strong/intent-list.ts";
 
 // What callers can submit to the `CommitQueue`. Every request for a record becomes a `QueuedWrite`, whose result is
 // `next(stored)` if it has `next`, and otherwise the merge of `record` with the stored one.
@@ -219,7 +220,7 @@ function afterDiscard(stored: KvRecord | undefined, task: Task<"discard">): KvRe
     promised: stored.promised,
     accepted: NO_BALLOT,
     registerValue: undefined,
-    intent: undefined,
+    intents: NO_INTENTS,
   });
 }
 

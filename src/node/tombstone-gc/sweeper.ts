@@ -319,8 +319,8 @@ export class Sweeper extends Worker {
     const properties = buckets.get(bucket);
     const fitsBucket = properties !== undefined && isPlacedBy(key, properties);
     if (fitsBucket || this.#modules.isBehind()) return false;
-    const intent = record.mode === "strong" ? record.intent : undefined;
-    const timestamp = Math.max(record.timestamp, intent?.timestamp ?? NO_TIMESTAMP);
+    const intents = record.mode === "strong" ? record.intents : [];
+    const timestamp = Math.max(record.timestamp, ...intents.map((intent) => intent.timestamp));
     // A transaction's lock (`intent`) counts as a write. A register with only a promise has no known age, so it stays.
     return timestamp > NO_TIMESTAMP && timestamp <= clusterWatermark;
   }

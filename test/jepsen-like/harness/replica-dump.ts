@@ -117,8 +117,7 @@ function recordOf(
 
 /** Omits later promises, whose proposals never arrived. */
 function acceptedBytes(address: RecordKey, { accepted, registerValue }: StrongRecord): Uint8Array {
-  return encodeStrong(address, { intent: undefined, promised: accepted, accepted, registerValue })
-    .bytes;
+  return encodeStrong(address, { intents: [], promised: accepted, accepted, registerValue }).bytes;
 }
 
 function digestOf(bytes: Uint8Array): string {

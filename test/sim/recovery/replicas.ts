@@ -156,7 +156,7 @@ function registerState(
   { key, address, world }: { key: string; address: RecordKey; world: World },
 ): RecordState {
   const { bytes } = encodeStrong(address, {
-    intent: undefined,
+    intents: [],
     promised: accepted,
     accepted,
     registerValue,

@@ -24,7 +24,7 @@ function storeLease(kind: LeaseKind, run = { hasRelease07: false }) {
   const version = { ...identity, content, expiresAt: 2_000, lease: leaseOf(identity, 2_000, kind) };
   const registerValue = encodeRecord(KEY, version, EMPTY_BYTES);
   const { bytes } = encodeStrong(KEY, {
-    intent: undefined,
+    intents: [],
     promised: ballotOf(dot),
     accepted: ballotOf(dot),
     registerValue,

@@ -2,7 +2,8 @@ import type { Edit, Mutant } from "./mutant.ts";
 
 const ATTEMPT = "src/coordinator/transactions/attempt";
 const RUN = "src/coordinator/transactions/run-transaction";
-const STEPS = "src/coordinator/strong/step-batch";
+const STEPS = "src/coordinator/strong/steps/step-effect";
+const BATCH = "src/coordinator/strong/steps/step-batch";
 const ATOMIC_READ = "src/coordinator/transactions/transactions";
 
 const WITHOUT_BALLOT: Edit = { file: STEPS, find: "step.id + hash64(ballot)", replace: "step.id" };
@@ -42,8 +43,8 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   "expiry-ignores-intent": {
     breaks: "a value expires although a transaction that has checked it may still commit",
     file: "src/coordinator/strong/proposal",
-    find: " && !locksKey(intent))",
-    replace: ")",
+    find: "if (intents.some(locksKey))",
+    replace: "if (false)",
   },
   "late-intent-counts": {
     breaks: "delayed copies of a lock and a release write a transaction's version again",
@@ -53,8 +54,8 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   },
   "empty-register-trusted": {
     breaks: "a proposer that remembers an empty register reports no intent without a proposal",
-    file: STEPS,
-    find: "if (prepared.registerValue === undefined && prepared.intent === undefined)",
+    file: BATCH,
+    find: "if (prepared.registerValue === undefined && prepared.intents.length === 0)",
     replace: "if (false)",
   },
   "intent-not-above-expiry": {
@@ -70,8 +71,8 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   "scrub-ignores-intents": {
     breaks: "the GC watermark passes a version that a committed transaction has yet to write",
     file: "src/node/repair/scrub",
-    find: "return locksKey(intent) && ",
-    replace: "return false && ",
+    find: "locksKey(intent) && ",
+    replace: "false && ",
   },
   "intent-on-absent-key-unseen": {
     breaks: "a read of a key that was never written ignores its intent",

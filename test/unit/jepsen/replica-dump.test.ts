@@ -69,7 +69,7 @@ describe("the dumped digest of a key's Paxos state", () => {
   const accepted = ballotOf({ timestamp: 1 as HlcTimestamp, actor: ACTOR });
   const promised = ballotAfter(accepted);
   // The highest promised ballot, the accepted ballot, and the record that was accepted with it.
-  const decided = { intent: undefined, promised, accepted, registerValue };
+  const decided = { intents: [], promised, accepted, registerValue };
 
   async function digestsOf(...states: readonly RegisterState[]): Promise<readonly unknown[]> {
     const ids = replicasOf("k");
@@ -93,7 +93,7 @@ describe("the dumped digest of a key's Paxos state", () => {
   });
 
   test("is 'absent' on a replica that has accepted nothing, and omitted if none has accepted anything", async () => {
-    const empty = { intent: undefined, promised, accepted: NO_BALLOT, registerValue: undefined };
+    const empty = { intents: [], promised, accepted: NO_BALLOT, registerValue: undefined };
     expect((await digestsOf(decided, decided, empty))[2]).toBe("absent");
     expect(await digestsOf(empty, empty, empty)).toEqual([undefined, undefined, undefined]);
   });

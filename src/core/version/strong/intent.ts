@@ -21,7 +21,7 @@ export const STUCK_INTENT_MS = 10_000;
 /** A record key in Latin-1, so that it survives JSON. */
 export type KeyText = string & { readonly __brand: "KeyText" };
 
-/** What a register stores about the one transaction that uses its key (docs/design/019-transactions.md). */
+/** What a register stores about a transaction that uses its key (docs/design/019-transactions.md). */
 export type Intent = PendingIntent | Ticket | CommitRecord;
 
 interface IntentBase {
@@ -105,7 +105,7 @@ export function attemptOf(id: string): string {
   return id.slice(0, id.indexOf("/") + 1);
 }
 
-/** Whether writes, including a value's expiry, must wait. A commit record delays only other transactions. */
+/** Whether writes, including a value's expiry, must wait. */
 export function locksKey(intent: Intent | undefined): intent is PendingIntent {
   return intent?.kind === "pending";
 }
@@ -118,8 +118,8 @@ export function mayHideWrite(intent: Intent | undefined): intent is PendingInten
   return intent?.kind === "pending" && intent.writes && intent.primary !== undefined;
 }
 
-export function withoutStaged(intent: Intent | undefined): Intent | undefined {
-  return intent?.kind === "pending" ? { ...intent, staged: undefined } : intent;
+export function withoutStaged(intent: Intent): Intent {
+  return intent.kind === "pending" ? { ...intent, staged: undefined } : intent;
 }
 
 const KIND_CHECK = 1;
@@ -169,9 +169,12 @@ function keysIn(intent: Intent): readonly KeyText[] {
   return intent.kind === "ticket" || intent.primary === undefined ? [] : [intent.primary];
 }
 
-/** @throws DecodeError */
-export function readIntent(reader: ByteReader, decode: (bytes: Uint8Array) => LwwRecord): Intent {
-  const kind = reader.u8();
+/** Reads what follows the byte `kind`. @throws DecodeError */
+export function readIntent(
+  kind: number,
+  reader: ByteReader,
+  decode: (bytes: Uint8Array) => LwwRecord,
+): Intent {
   const id = reader.shortText();
   const overdueAtMs = reader.u64();
   const configVersion = reader.u32();

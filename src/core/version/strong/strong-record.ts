@@ -16,7 +16,13 @@ import type { RecentWrites } from "../recent-writes.ts";
 import type { Version } from "../version.ts";
 import { FORMAT, MODE_COUNTER, MODE_INTENT, MODE_LWW, MODE_STRONG } from "../record-format.ts";
 import { assert } from "../../assert.ts";
-import { intentBytes, readIntent, writeIntent, type Intent } from "./intent.ts";
+import {
+  intentsBytes,
+  NO_INTENTS,
+  readIntents,
+  writeIntents,
+  type Intents,
+} from "./intent-list.ts";
 
 const FORMAT_AND_MODE_BYTES = 2;
 const WINDOW_LENGTH_BYTES = 2;
@@ -34,7 +40,7 @@ export const STRONG_OVERHEAD_BYTES =
  *     promised  20 bytes
  *     accepted  20 bytes
  *     window    in modes 4 and 8: a counter's recent increments, preceded by their length in 2 bytes
- *     intent    in mode 8: a transaction's lock on the key, or its commit record
+ *     intents   in mode 8: the locks, tickets and commit records of transactions
  *     value     a record of one version, or nothing
  *     checksum  4 bytes: CRC-32 of the record key and everything above
  */
@@ -53,8 +59,8 @@ export class StrongRecord {
   readonly registerValue: LwwRecord | undefined;
   /** A counter's recent increments: an encoded `IncrementWindow`, which only proposers decode. */
   readonly window: Uint8Array | undefined;
-  /** Set while a transaction uses the key: its lock on the key, or its commit record. */
-  readonly intent: Intent | undefined;
+  /** One for each transaction that uses the key. */
+  readonly intents: Intents;
 
   /** Only for the codec below: `bytes` must be the encoding of `state`. */
   constructor(bytes: Uint8Array, state: RegisterState) {
@@ -63,12 +69,12 @@ export class StrongRecord {
     this.accepted = state.accepted;
     this.registerValue = state.registerValue;
     this.window = state.window;
-    this.intent = state.intent;
+    this.intents = state.intents;
   }
 
   /** To a read, an empty register is no record. One with an intent is not empty, even if its key was never written. */
   get isEmpty(): boolean {
-    return this.registerValue === undefined && this.intent === undefined;
+    return this.registerValue === undefined && this.intents.length === 0;
   }
 
   get timestamp(): HlcTimestamp {
@@ -111,22 +117,20 @@ export interface RegisterState {
   readonly registerValue: LwwRecord | undefined;
   readonly window?: Uint8Array | undefined;
   /** Required, because whoever copies a register without it breaks a transaction. */
-  readonly intent: Intent | undefined;
+  readonly intents: Intents;
 }
 
 export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord {
-  const { promised, accepted, registerValue, window = EMPTY_BYTES, intent } = state;
+  const { promised, accepted, registerValue, window = EMPTY_BYTES, intents } = state;
   assert(promised >= accepted, "a register has promised the ballot that it accepted");
   assert(
     registerValue === undefined || accepted !== NO_BALLOT,
     "a value comes with an accepted ballot",
   );
-  const mode = modeOf(window, intent);
+  const mode = modeOf(window, intents);
   // `STRONG_OVERHEAD_BYTES` includes the window's length, which `MODE_STRONG` does not store.
   const extraBytes =
-    mode === MODE_STRONG
-      ? -WINDOW_LENGTH_BYTES
-      : window.length + (intent ? intentBytes(intent) : 0);
+    mode === MODE_STRONG ? -WINDOW_LENGTH_BYTES : window.length + intentsBytes(intents);
   const writer = new ByteWriter(
     STRONG_OVERHEAD_BYTES + extraBytes + (registerValue?.bytes.length ?? 0),
   );
@@ -139,7 +143,7 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
     writer.bytes(window);
   }
   const windowEnd = writer.length;
-  if (intent !== undefined) writeIntent(writer, intent);
+  writeIntents(writer, intents);
   const valueAt = writer.length;
   if (registerValue !== undefined) writer.bytes(registerValue.bytes);
   writeChecksum(writer, key);
@@ -156,12 +160,12 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
         registerValue.recentAt,
       ),
     window: window.length === 0 ? undefined : bytes.subarray(windowEnd - window.length, windowEnd),
-    intent,
+    intents,
   });
 }
 
-function modeOf(window: Uint8Array, intent: Intent | undefined): number {
-  if (intent !== undefined) return MODE_INTENT;
+function modeOf(window: Uint8Array, intents: Intents): number {
+  if (intents.length > 0) return MODE_INTENT;
   return window.length === 0 ? MODE_STRONG : MODE_COUNTER;
 }
 
@@ -177,11 +181,11 @@ export function decodeStrong(bytes: Uint8Array, reader: ByteReader): StrongRecor
   if (promised < accepted) throw new DecodeError("accepted ballot exceeds the promised ballot");
   const windowBytes = bytes[1] === MODE_STRONG ? 0 : reader.u16();
   const window = windowBytes === 0 ? undefined : reader.bytes(windowBytes);
-  const intent = bytes[1] === MODE_INTENT ? readIntent(reader, decodeRegisterValue) : undefined;
+  const intents = bytes[1] === MODE_INTENT ? readIntents(reader, decodeRegisterValue) : NO_INTENTS;
   const registerValue = reader.ended ? undefined : decodeRegisterValue(reader.rest());
   if (registerValue !== undefined && accepted === NO_BALLOT)
     throw new DecodeError("value without an accepted ballot");
-  return new StrongRecord(bytes, { promised, accepted, registerValue, window, intent });
+  return new StrongRecord(bytes, { promised, accepted, registerValue, window, intents });
 }
 
 /** The record within a register. The register's checksum covers it too, so its own is not checked. */

@@ -1,6 +1,7 @@
 import type { RecordKey } from "../../record-key.ts";
 import { NO_BALLOT, type Ballot } from "./ballot.ts";
 import { encodeStrong, type StrongRecord } from "./strong-record.ts";
+import { NO_INTENTS } from "./intent-list.ts";
 
 // The rules of a Paxos acceptor, which a replica applies to its record of a `strong` key (a register). The replica
 // stores the returned state durably before it responds.
@@ -10,7 +11,7 @@ const NOTHING = {
   accepted: NO_BALLOT,
   registerValue: undefined,
   window: undefined,
-  intent: undefined,
+  intents: NO_INTENTS,
 };
 
 /** An acceptor's state after a request; undefined if an earlier promise rejects it, and nothing changes. */
@@ -21,9 +22,9 @@ type Next = StrongRecord | undefined;
  * above the promised one, so that two proposals which share a ballot by mistake cannot both get it.
  */
 export function promise(key: RecordKey, stored: StrongRecord | undefined, ballot: Ballot): Next {
-  const { promised, accepted, registerValue, window, intent } = stored ?? NOTHING;
+  const { promised, accepted, registerValue, window, intents } = stored ?? NOTHING;
   return ballot > promised
-    ? encodeStrong(key, { promised: ballot, accepted, registerValue, window, intent })
+    ? encodeStrong(key, { promised: ballot, accepted, registerValue, window, intents })
     : undefined;
 }
 
@@ -53,6 +54,6 @@ export function mergeStrong(
   const newer = incoming.accepted > stored.accepted ? incoming : stored;
   const promised = incoming.promised > stored.promised ? incoming.promised : stored.promised;
   if (newer.promised === promised) return newer;
-  const { accepted, registerValue, window, intent } = newer;
-  return encodeStrong(key, { promised, accepted, registerValue, window, intent });
+  const { accepted, registerValue, window, intents } = newer;
+  return encodeStrong(key, { promised, accepted, registerValue, window, intents });
 }

@@ -46,7 +46,7 @@ export const LEASE_INDEX = new KeyIndex(
 /** The keys that have an intent, which is a transaction's lock. */
 export const INTENT_INDEX = new KeyIndex(
   "t",
-  (record) => record?.mode === "strong" && record.intent !== undefined,
+  (record) => record?.mode === "strong" && record.intents.length > 0,
 );
 
 const INDEXES = [LEASE_INDEX, INTENT_INDEX];

@@ -197,7 +197,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
    */
   #staysInline(record: KvRecord): boolean {
     if (record.mode !== "strong") return false;
-    if (record.intent !== undefined) return true;
+    if (record.intents.length > 0) return true;
     return record.bytes.length - (record.window?.length ?? 0) < this.#bytesMin;
   }
 }

@@ -45,7 +45,7 @@ async function abortOnMinority(): Promise<readonly Finding[]> {
   await stage.advance(50);
   stage.hold({ kind: "accept", key, from: a.id, leg: "request" }).drop();
   void failureOf(c.delete(secondary, { condition: { ifMatch: ['"1-1"'] }, timeoutMs: 1_250 }));
-  await stage.until(() => a.register(primary)?.intent === undefined, "The abort reaches A.");
+  await stage.until(() => a.register(primary)?.intents[0] === undefined, "The abort reaches A.");
   const ofC = stage.hold({ kind: ["read", "digest", "promise"], key, from: b.id, to: c.id });
   stage.expect((await read(secondary, reader)) === undefined, "Nothing has committed yet.");
   ofC.release();

@@ -63,7 +63,10 @@ export const TRANSACTION_RETRIES: readonly Schedule[] = [
       stage.expect((await cluster.run(send(operations))) === "write-unknown", "It is unconfirmed.");
       await cluster.run(a.change({ ...NO_PLAN, sizes: new Map([[name, { n: 1 }]]) }));
       await cluster.untilRebalanced();
-      stage.expect(c.register(secondary)?.intent !== undefined, "The key still has its intent.");
+      stage.expect(
+        c.register(secondary)?.intents[0] !== undefined,
+        "The key still has its intent.",
+      );
       const retry = await cluster.run(send(operations, { attempt: 2 }));
       stage.expect(retry === "write-unknown", `The retry is unconfirmed too, not ${retry}.`);
       return stage.end();

@@ -196,7 +196,7 @@ class ProposerFixture implements Replicas {
     );
     const accepted = ballotAfter(highest.toSorted().at(-1) ?? NO_BALLOT);
     const register = encodeStrong(KEY, {
-      intent: undefined,
+      intents: [],
       promised: ballotAfter(accepted),
       accepted,
       registerValue,

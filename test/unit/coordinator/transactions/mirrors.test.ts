@@ -57,7 +57,9 @@ test.each(["changes", "scan"] as const)(
     } while (after !== undefined);
 
     expect(records).not.toEqual([]);
-    expect(records.filter(({ record }) => record.mode === "strong" && record.intent)).toEqual([]);
+    expect(records.filter(({ record }) => record.mode === "strong" && record.intents[0])).toEqual(
+      [],
+    );
     expect(await differingKeys(sites, "b")).toEqual([]);
     expect(lockedKeys(sites.a, KEYS)).toEqual(KEYS);
   },

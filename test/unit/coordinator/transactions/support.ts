@@ -71,5 +71,5 @@ export function dropSteps(cluster: VirtualCluster, from: VirtualNode, kind: Step
 
 /** The keys for which some replica stores an intent. */
 export function lockedKeys(cluster: VirtualCluster, keys: readonly string[]): readonly string[] {
-  return keys.filter((key) => cluster.nodes.some((node) => node.register(key)?.intent));
+  return keys.filter((key) => cluster.nodes.some((node) => node.register(key)?.intents[0]));
 }

@@ -57,7 +57,7 @@ function strongRecord(key: Key, { timestamp, actor, writeId }: Version): KvRecor
   const accepted = ballotOf({ timestamp, actor });
   const registerValue = newLwwRecord(recordKey(BUCKET, key), version);
   return encodeStrong(recordKey(BUCKET, key), {
-    intent: undefined,
+    intents: [],
     promised: accepted,
     accepted,
     registerValue,

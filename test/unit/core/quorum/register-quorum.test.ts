@@ -32,7 +32,7 @@ function acceptedAt(ms: number, promisedMs = ms) {
     content,
     expiresAt: undefined,
   });
-  return encodeStrong(KEY, { intent: undefined, promised, accepted: ballot, registerValue });
+  return encodeStrong(KEY, { intents: [], promised, accepted: ballot, registerValue });
 }
 
 const clock = timestampOfMs(9);

@@ -194,7 +194,7 @@ describe("a counter's record with a deduplication window", () => {
   const accepted = ballotOf(version);
   const registerValue = encodeRecord(key, version, EMPTY_BYTES);
   const register = encodeStrong(key, {
-    intent: undefined,
+    intents: [],
     promised: accepted,
     accepted,
     registerValue,
@@ -217,7 +217,7 @@ describe("a counter's record with a deduplication window", () => {
   test("keeps the window after a Paxos promise and after a merge", () => {
     const later = ballotAfter(accepted);
     const empty = encodeStrong(key, {
-      intent: undefined,
+      intents: [],
       promised: later,
       accepted,
       registerValue: undefined,

@@ -42,7 +42,7 @@ const recordsOf = (value: string): Readonly<Record<KvRecord["mode"], KvRecord>> 
     RECENT,
   ),
   strong: encodeStrong(KEY, {
-    intent: undefined,
+    intents: [],
     promised: ballotAfter(accepted),
     accepted,
     registerValue: lww(value),

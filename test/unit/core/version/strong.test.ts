@@ -48,7 +48,7 @@ const register = fc.tuple(collidingBallot, collidingBallot).map(([a, b]) => {
     content,
     expiresAt: undefined,
   });
-  return encodeStrong(KEY, { intent: undefined, promised, accepted, registerValue });
+  return encodeStrong(KEY, { intents: [], promised, accepted, registerValue });
 });
 
 describe("Paxos ballots", () => {
@@ -71,7 +71,7 @@ describe("a key's Paxos acceptor state", () => {
       (a, b, fields, at) => {
         const registerValue = fields && newLwwRecord(KEY, fields);
         const state = { promised: a > b ? a : b, accepted: a > b ? b : a, registerValue };
-        const { bytes } = encodeStrong(KEY, { ...state, intent: undefined });
+        const { bytes } = encodeStrong(KEY, { ...state, intents: [] });
         const record = decodeRecord(KEY, bytes);
         expect(record).toMatchObject({ mode: "strong", promised: state.promised });
         expect(record).toMatchObject({ accepted: state.accepted, version: registerValue?.version });
@@ -87,7 +87,7 @@ describe("a key's Paxos acceptor state", () => {
     const [one = NO_BALLOT] = ones;
     expect(digestOf(promise(KEY, undefined, one))).toBe(NO_RECORD);
     const state = { promised: one, accepted: one, registerValue: undefined };
-    expect(digestOf(encodeStrong(KEY, { ...state, intent: undefined }))).toBe(NO_RECORD);
+    expect(digestOf(encodeStrong(KEY, { ...state, intents: [] }))).toBe(NO_RECORD);
   });
 
   test("rejects ballots below its promise, and never promises or accepts the same ballot twice", () => {
@@ -96,7 +96,7 @@ describe("a key's Paxos acceptor state", () => {
       // `promise` and `accept` return the new state, or undefined for a rejection.
       expect(promise(KEY, promised, b) === undefined).toBe(b <= a);
       const proposal = encodeStrong(KEY, {
-        intent: undefined,
+        intents: [],
         promised: ballotAfter(b),
         accepted: b,
         registerValue: undefined,
@@ -165,7 +165,7 @@ function chosenValues(seed: number): readonly (readonly string[])[] {
     const fields = { ...dotted, writeId, content, expiresAt: undefined };
     const registerValue = encodeRecord(KEY, fields, new Uint8Array(0));
     const promised = ballotAfter(accepted);
-    const proposal = encodeStrong(KEY, { intent: undefined, promised, accepted, registerValue });
+    const proposal = encodeStrong(KEY, { intents: [], promised, accepted, registerValue });
     const votes = reachableAcceptors().filter((at) => {
       const record = accept(acceptors[at], proposal);
       if (record !== undefined) acceptors[at] = record;

@@ -37,7 +37,7 @@ function leasedRecord(
   };
   const registerValue = encodeRecord(key, version, EMPTY_BYTES);
   return encodeStrong(key, {
-    intent: undefined,
+    intents: [],
     promised: ballotOf(dot),
     accepted: ballotOf(dot),
     registerValue,

@@ -1,0 +1,97 @@
+import {
+  blockersOf,
+  NO_INTENTS,
+  type Claim,
+  type LockState,
+} from "../../core/version/strong/intent-list.ts";
+import type { Timer } from "../../ports/clock.ts";
+
+export interface Waiter {
+  /** Its attempt, or else its write id. */
+  readonly name: string;
+  readonly claim: Claim;
+  /** When its transaction began. Infinity for a lock that does not wait, which so overtakes nobody. */
+  readonly beganAtMs: number;
+  readonly wounds: boolean;
+  /** Set while it sleeps. */
+  wake?: (() => void) | undefined;
+  /** Set once it has left, but is expected back. Until this timer fires, its place still holds back shared locks. */
+  barrier?: Timer | undefined;
+}
+
+/**
+ * The order in which operations get one key: writes, which leave no lock; then wide attempts that wound; then the other
+ * transactions, oldest first. A waiter is held back only by those ahead that it conflicts with. So shared locks proceed
+ * together, but cannot starve a writer.
+ */
+export class IntentQueue {
+  /** What was last seen on the key. Another proposer may have changed it since. */
+  state: LockState = { intents: NO_INTENTS };
+  readonly #waiters: Waiter[] = [];
+
+  get isEmpty(): boolean {
+    return this.#waiters.length === 0;
+  }
+
+  get barriers(): readonly Waiter[] {
+    return this.#waiters.filter(({ barrier }) => barrier !== undefined);
+  }
+
+  add(waiter: Waiter): void {
+    const at = this.#waiters.findLastIndex((other) => !goesBefore(waiter, other)) + 1;
+    this.#waiters.splice(at, 0, waiter);
+  }
+
+  remove(waiter: Waiter): void {
+    waiter.barrier?.cancel();
+    this.#waiters.splice(this.#waiters.indexOf(waiter), 1);
+  }
+
+  removeBarriersOf(name: string): void {
+    for (const waiter of this.barriers) if (waiter.name === name) this.remove(waiter);
+  }
+
+  /** Whether it must let another waiter go first. One that is not in the queue counts as the last. */
+  isHeldBack(waiter: Waiter): boolean {
+    for (const ahead of this.#waiters) {
+      if (ahead === waiter) break;
+      if (holdsBack(obstacleOf(ahead), waiter.claim)) return true;
+    }
+    return false;
+  }
+
+  /** Wakes the waiters that can proceed. */
+  wake(): void {
+    const ahead: Obstacle[] = [];
+    // If one waiter cannot proceed, neither can a later one with the same claim.
+    const stopped = new Set<Claim>();
+    for (const waiter of this.#waiters) {
+      const { claim, wake } = waiter;
+      if (wake !== undefined && !stopped.has(claim)) {
+        const isHeldBack = ahead.some((it) => holdsBack(it, claim));
+        if (isHeldBack || blockersOf(claim, this.state).length > 0) stopped.add(claim);
+        else wake();
+      }
+      if (!ahead.includes(obstacleOf(waiter))) ahead.push(obstacleOf(waiter));
+    }
+  }
+}
+
+function goesBefore(a: Waiter, b: Waiter): boolean {
+  if (a.claim === "write" || b.claim === "write") return b.claim !== "write";
+  // The names of wide attempts sort by age, in the order that `mayWound` uses.
+  if (a.wounds && b.wounds) return a.name < b.name;
+  return a.wounds || (!b.wounds && a.beganAtMs < b.beganAtMs);
+}
+
+type Obstacle = Claim | "barrier";
+
+function obstacleOf({ barrier, claim }: Waiter): Obstacle {
+  return barrier === undefined ? claim : "barrier";
+}
+
+function holdsBack(ahead: Obstacle, claim: Claim): boolean {
+  if (claim === "shared") return ahead !== "shared";
+  if (claim === "write" || ahead === "barrier") return false;
+  return claim !== "ticket" || (ahead !== "ticket" && ahead !== "write");
+}
