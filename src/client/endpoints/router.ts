@@ -59,13 +59,15 @@ export class Router {
     method,
     target,
     keys,
+    routedBy,
   }: {
     readonly method: string;
     readonly target: string;
     readonly keys?: readonly { readonly path: string }[];
+    readonly routedBy?: string | undefined;
   }): readonly Endpoint[] | undefined {
     if (!this.#options.tokenAware || this.#endpoints.all.length === 1) return undefined;
-    const [, bucket, key64] = KEY_TARGET.exec(keys?.[0]?.path ?? target) ?? [];
+    const [, bucket, key64] = KEY_TARGET.exec(routedBy ?? keys?.[0]?.path ?? target) ?? [];
     if (bucket === undefined || key64 === undefined) return undefined;
     const table = this.#tableOf(bucket);
     return (

@@ -44,6 +44,7 @@ export async function commit(
     ...callOf(operations, { operations: operations.map(wireOperation) }),
     ...limits,
     target: "/v1/transaction",
+    routedBy: likelyPrimary(operations)?.path,
     // Checks alone change nothing, so their outcome is never unknown.
     ...(operations.some(({ write }) => write) && { writeId, isRetry }),
     interpret: (response) => {
@@ -54,6 +55,14 @@ export async function commit(
     },
   });
   return { ...value, attempts };
+}
+
+/** A node commits on a counter if there is one, and otherwise prefers a written key whose proposer it is. */
+function likelyPrimary(operations: readonly Operation[]): Operation | undefined {
+  return (
+    operations.find(({ check, write }) => write?.op === "increment" && check === undefined) ??
+    operations.find(({ write }) => write !== undefined)
+  );
 }
 
 export async function readAtomically(

@@ -207,6 +207,27 @@ export class Admission {
   }
 
   /**
+   * Lets a running operation respond before its `cleanup` has ended, which stays in flight for shutdowns and
+   * rebalances. At half of `operationsMax` the caller waits for it after all, so cleanups cannot crowd out requests.
+   *
+   * @param cleanup must handle its operating errors, and end by the operation's deadline
+   */
+  async runInBackground(cleanup: () => Promise<unknown>): Promise<void> {
+    if (this.#inflight >= this.#options.operationsMax / 2) {
+      await cleanup();
+      return;
+    }
+    const { running } = this.#modules;
+    const cohort = running.begin();
+    this.#inflight += 1;
+    void cleanup().finally(() => {
+      running.end(cohort);
+      this.#inflight -= 1;
+      this.#reportInflight();
+    });
+  }
+
+  /**
    * Admits an operation and starts its deadline. The caller must end it with {@link succeed} or {@link fail}.
    *
    * The operation must pick its replicas after this call, or in the same synchronous step. Otherwise a rebalance would
@@ -301,7 +322,11 @@ export class Admission {
       durations.observe(durationMs / 1_000);
     }
     this.#log.ended({ op, mode, key, keys: keys?.count, request, durationMs, deadline, error });
-    metrics.inflightRequests.with().set(this.#inflight);
+    this.#reportInflight();
+  }
+
+  #reportInflight(): void {
+    this.#modules.telemetry.metrics.inflightRequests.with().set(this.#inflight);
     if (this.#inflight === 0) for (const resolve of this.#onIdle.splice(0)) resolve();
   }
 

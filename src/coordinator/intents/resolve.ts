@@ -18,7 +18,7 @@ import { runStep, type StepModules, type StepScope } from "./steps.ts";
 // Invariant: a secondary key's staged write is applied if the transaction has committed, and is dropped only if it
 // never can. Only the register of the transaction's primary key knows which:
 //
-// - It has the pending intent: the transaction is undecided. Removing that intent aborts it. The abort and the commit
+// - It has the lock or ticket: the transaction is undecided. Removing that intent aborts it. The abort and the commit
 //   are both Paxos proposals on that register, so only one of them succeeds.
 // - It has the commit record: the transaction has committed, and the staged writes must be applied.
 // - It has neither: the transaction was aborted, or is complete on every key. A leftover intent can be dropped.
@@ -55,8 +55,9 @@ export async function resolveIntent(
   // A secondary that the commit record does not list has nothing to apply: it was not written, or there is no commit.
   if (isSecondary && record?.secondaries.includes(keyTextOf(key)) !== true)
     await runStep({ key, step: { kind: "release", id } }, scope, modules);
-  if (record !== undefined && (await completeCommit(primary, record, scope, modules)))
-    resolved.with("completed").add();
+  if (record === undefined) return;
+  await releaseCommitted(record, scope, modules);
+  if (await forgetCommit(primary, record, scope, modules)) resolved.with("completed").add();
 }
 
 /**
@@ -83,22 +84,33 @@ export async function releaseIfEnded(
 }
 
 /**
- * Gives every secondary key its new version, and then removes the commit record.
+ * Gives every secondary key its new version.
  *
- * Invariant: the record is removed only after all of these releases are decided. Without the record an intent counts as
- * aborted, so a key that still had one would lose its part of a committed transaction.
- *
- * @returns whether this call removed the record
- * @throws KvError if a key may still lack its version
+ * @throws KvError if a key may still lack it
  */
-export async function completeCommit(
-  primary: RecordKey,
+export async function releaseCommitted(
   { id, timestamp: committedAt, secondaries }: CommitRecord,
   scope: StepScope,
   modules: StepModules,
-): Promise<boolean> {
+): Promise<void> {
   const step = { kind: "release", id, committedAt } as const;
   await awaitAll(secondaries.map((key) => runStep({ key: keyOfText(key), step }, scope, modules)));
+}
+
+/**
+ * Removes the commit record.
+ *
+ * Invariant: {@link releaseCommitted} has succeeded before. Without the record an intent counts as aborted, so a key
+ * that still had one would lose its part of a committed transaction.
+ *
+ * @returns whether this call removed the record
+ */
+export async function forgetCommit(
+  primary: RecordKey,
+  { id }: CommitRecord,
+  scope: StepScope,
+  modules: StepModules,
+): Promise<boolean> {
   const forgotten = runStep({ key: primary, step: { kind: "forget", id } }, scope, modules);
   return (await forgotten.catch(leaveToRecovery))?.isApplied === true;
 }

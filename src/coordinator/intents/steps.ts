@@ -58,6 +58,14 @@ const NO_WRITE: StepWrite = {
   identity: writeIdentity({ writeId: NO_WRITE_ID, content: undefined, ttlSeconds: undefined }),
 };
 
+interface StepRequest {
+  readonly key: RecordKey;
+  readonly step: Step;
+  readonly write?: StepWrite | undefined;
+  /** What to send after a wait in the proposer's queue, if not the same step. undefined throws the `KeyLockedError`. */
+  readonly afterWait?: () => Step | undefined;
+}
+
 /**
  * Runs one step of a transaction (a lock, a commit or a release, for example) on one key. The step is forwarded to the
  * key's proposer, which makes it one Paxos proposal. Steps are idempotent, so one without a response is sent again.
@@ -65,11 +73,12 @@ const NO_WRITE: StepWrite = {
  * @throws KvError of the last try; `bucket-not-found` for a `lock` or a `reject` in a removed bucket
  */
 export async function runStep(
-  { key, step, write }: { key: RecordKey; step: Step; write?: StepWrite | undefined },
+  { key, step: first, write, afterWait }: StepRequest,
   scope: StepScope,
   modules: StepModules,
 ): Promise<StepResult> {
   const { clock } = modules;
+  let step = first;
   for (let failures = 0; ;) {
     const timeoutMs = Math.min(FIRST_TRY_MS * 2 ** failures, scope.until - clock.now());
     const span = scope.span?.child(`${step.kind} step`, { "db.namespace": bucketOfRecordKey(key) });
@@ -87,7 +96,9 @@ export async function runStep(
       if (!hasWaited) failures += 1;
       // Another try needs time for the pause, and at least as long again for itself.
       const isLate = clock.now() + 2 * PAUSE_MS >= (scope.triesUntil ?? scope.until);
-      if (failures >= FAILURES_MAX || isLate) throw error;
+      const next = hasWaited && afterWait !== undefined ? afterWait() : step;
+      if (failures >= FAILURES_MAX || isLate || next === undefined) throw error;
+      step = next;
     } finally {
       deadline.cancel();
       span?.end(errorCode);

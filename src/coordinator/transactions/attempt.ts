@@ -1,14 +1,24 @@
 import { assert } from "../../core/assert.ts";
 import { KvError } from "../../core/errors.ts";
-import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
-import type { LockStep, Rejection, StepResult } from "../../core/messages/transaction-step.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import type { CommitStep, LockStep, StepResult } from "../../core/messages/transaction-step.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { checkNetGrowth } from "../../core/usage/quota.ts";
-import type { Condition } from "../../core/version/strong/condition.ts";
-import { keyTextOf } from "../../core/version/strong/intent.ts";
-import { sleep, type Instant } from "../../ports/clock.ts";
-import { awaitAll, commitRecordOf, completeCommit, leaveToRecovery } from "../intents/resolve.ts";
-import { runStep, type StepModules, type StepScope, type StepWrite } from "../intents/steps.ts";
+import { keyTextOf, wideName, type CommitRecord } from "../../core/version/strong/intent.ts";
+import { sleep } from "../../ports/clock.ts";
+import type { Admission } from "../admission/admission.ts";
+import {
+  awaitAll,
+  commitRecordOf,
+  forgetCommit,
+  leaveToRecovery,
+  releaseCommitted,
+} from "../intents/resolve.ts";
+import { runStep, type StepModules } from "../intents/steps.ts";
+import { KeyLockedError } from "../rounds/forward.ts";
+import { keysBeforeLock, lockSecondaries, type LockMode } from "./lock-order.ts";
+import type { AttemptEnd, Participant, TransactionPlan } from "./plan.ts";
+import type { Strategy } from "./strategy.ts";
 
 // Two-phase commit over CASPaxos registers, as in Percolator (Peng and Dabek, OSDI 2010). An attempt locks each key
 // with an intent, which also stages the key's next version. It starts with the primary key, whose register decides the
@@ -23,8 +33,8 @@ import { runStep, type StepModules, type StepScope, type StepWrite } from "../in
 //    that has neither the intent nor the commit record proves that the transaction cannot commit any more.
 // 2. Until the commit, a secondary's intent is dropped only with that proof, or by a coordinator that has sent no
 //    commit step. So at the commit, all keys are locked and all checks still hold. The transaction takes effect at that
-//    moment.
-// 3. The commit record stays until every key has its new version (`completeCommit`).
+//    moment. A primary with a ticket is not locked, so the commit step itself evaluates its increment.
+// 3. The commit record stays until every key has its new version (`forgetCommit`).
 //
 // Take a transfer from the key `alice`, the primary, to `bob`. Without the first rule, `bob` could be locked while the
 // lock of `alice` is delayed. A write that waits for `bob` finds no intent on `alice`, and drops the one on `bob`. Then
@@ -32,60 +42,9 @@ import { runStep, type StepModules, type StepScope, type StepWrite } from "../in
 // third rule, the same write could find `alice` without the commit record, take the transaction for aborted, and drop
 // the credit too.
 
-/** One key of a transaction. */
-export interface Participant {
-  /** Its position in the request. */
-  readonly index: number;
-  readonly key: RecordKey;
-  readonly condition: Condition | undefined;
-  /** undefined if the key is only checked. */
-  readonly write: StepWrite | undefined;
+export interface AttemptModules extends StepModules {
+  readonly admission: Pick<Admission, "runInBackground">;
 }
-
-export interface TransactionPlan extends StepScope {
-  /** In the order of locking: highest N first, then by key. The first is the primary, so it has the most replicas. */
-  readonly participants: readonly Participant[];
-  /**
-   * The lowest written key; undefined if nothing is written. It remembers the transaction's write id (the idempotency
-   * key, in `write.identity`), and locking it looks that id up, so a retry cannot commit a second time. The primary
-   * cannot do this: it may be only checked, and a change of N between two retries can make another key the primary.
-   */
-  readonly anchor: Participant | undefined;
-  /** The hash of all operations, which tells a retry from another use of the write id. */
-  readonly contentHash: number;
-  /** By the wall clock. Of the transactions that wait for a key, the one that began first gets it. */
-  readonly beganAtMs: number;
-  /** No try to lock a key begins after this. The rest of the time, up to `until`, is for the commit or the release. */
-  readonly locksUntil: Instant;
-}
-
-export type AttemptEnd =
-  | { readonly kind: "committed"; readonly timestamp: HlcTimestamp }
-  | Rejected
-  /** The anchor knows the write id, or cannot rule it out. */
-  | { readonly kind: "repeated"; readonly earlier: Exclude<Earlier, "absent"> }
-  /** A key was busy. `run` returns this only if the attempt held later keys, so that waiting could have deadlocked. */
-  | { readonly kind: "conflict" }
-  /**
-   * The commit step found neither its intent nor its commit record. Another node has aborted the attempt, or has
-   * already completed its commit. Either way no lock is needed any more. The next attempt asks the anchor which it was.
-   */
-  | { readonly kind: "lost" };
-
-/** The check or the counter's limit of the operation at `index` has failed. */
-export interface Rejected {
-  readonly kind: "rejected";
-  readonly index: number;
-  readonly rejection: Rejection;
-  /**
-   * The anchor has ruled out an earlier commit. If false, it has not been asked, so the caller must ask it: the check
-   * may have failed only because of that commit's writes.
-   */
-  readonly hasNoEarlierCommit: boolean;
-}
-
-/** The anchor's record of the write id: the earlier write or `absent`; `in-doubt` or `forgotten` if it cannot tell. */
-export type Earlier = NonNullable<StepResult["earlier"]>;
 
 /**
  * One attempt to lock the keys of a transaction and to commit it. A request may make several (`run-transaction.ts`). An
@@ -93,12 +52,14 @@ export type Earlier = NonNullable<StepResult["earlier"]>;
  */
 export class Attempt {
   /** Whether it may have committed, whatever `run` returns or throws. */
-  hasSentCommit = false;
+  mayHaveCommitted = false;
+  /** The anchor has ruled out an earlier commit. Otherwise a check may have failed only because of its writes. */
+  hasNoEarlierCommit = false;
   readonly #plan: TransactionPlan;
-  readonly #modules: StepModules;
+  readonly #modules: AttemptModules;
   /** How long others wait for its intents before they abort it. */
   readonly #patienceMs: number;
-  readonly #primary: Participant;
+  readonly #strategy: Strategy;
   /**
    * The id of its intents. It starts as `name/`, and the primary's proposer appends a hash of its ballot. So if a
    * delayed copy of the lock step arrives after an abort, it places another id, which the commit step does not match.
@@ -109,37 +70,32 @@ export class Attempt {
   readonly #possiblyLocked = new Set<Participant>();
   /** All writes commit at one timestamp. It is the highest staged one, so it is above each written key's version. */
   #timestamp = NO_TIMESTAMP;
-  #hasNoEarlierCommit = false;
+  /** A lock has failed for good, so those that still wait give up. */
+  #hasFailed = false;
   /** What each locked key of a full bucket would add to it. */
   readonly #growthBytes = new Map<RecordKey, number>();
 
   /** @param name unique among all attempts of all nodes */
   constructor(
-    { name, patienceMs }: { name: string; patienceMs: number },
+    { name, patienceMs, strategy }: { name: string; patienceMs: number; strategy: Strategy },
     plan: TransactionPlan,
-    modules: StepModules,
+    modules: AttemptModules,
   ) {
-    const [primary] = plan.participants;
-    assert(primary !== undefined, "a transaction has a key");
-    this.#primary = primary;
-    this.#id = `${name}/`;
+    this.#strategy = strategy;
+    this.#id = `${strategy.order === "wide" ? wideName(plan.beganAtMs, name) : name}/`;
     this.#patienceMs = patienceMs;
     this.#plan = plan;
     this.#modules = modules;
   }
 
   /**
-   * @param order `sequential` waits for each key in turn, which is slower but cannot end in a conflict
    * @param whileLocked runs when all keys are locked, for an atomic read. A commit proves that they stayed locked.
    * @throws KvError if a key is unavailable, or stays locked for too long
    */
-  async run(
-    order: "parallel" | "sequential",
-    whileLocked?: () => Promise<void>,
-  ): Promise<AttemptEnd> {
+  async run(whileLocked?: () => Promise<void>): Promise<AttemptEnd> {
     const { buggify, clock } = this.#modules;
     try {
-      const end = await this.#lockAll(order);
+      const end = await this.#lockAll();
       if (end !== undefined) return end;
       checkNetGrowth(this.#growthBytes);
       await whileLocked?.();
@@ -148,57 +104,39 @@ export class Attempt {
         await sleep(clock, Math.max(0, (this.#plan.locksUntil - clock.now()) * 0.9));
       return await this.#commit();
     } finally {
-      if (!this.hasSentCommit) await this.#release([...this.#possiblyLocked]);
+      if (!this.mayHaveCommitted) await this.#release([...this.#possiblyLocked]);
     }
   }
 
-  /**
-   * An attempt waits only for a key that comes after all those it holds, so waits cannot form a cycle.
-   *
-   * With `parallel`, it locks the primary `a` and then tries `b`, `c` and `d` at once. If only `d` is busy, it waits
-   * for `d`. If `b` is busy and it has locked `c`, it ends in a `conflict`: the holder of `b` may be waiting for `c`.
-   *
-   * @returns undefined if all keys are locked
-   */
-  async #lockAll(order: "parallel" | "sequential"): Promise<AttemptEnd | undefined> {
-    const primaryEnd = await this.#lock(this.#primary, "wait");
+  /** @returns undefined if all keys are locked */
+  async #lockAll(): Promise<AttemptEnd | undefined> {
+    const { primary, claim } = this.#strategy;
+    const primaryEnd = await this.#lock(primary, claim === "try" ? "try" : "wait");
     if (primaryEnd !== undefined) return primaryEnd;
-    let left = this.#plan.participants.slice(1);
-    if (order === "parallel" && left.length > 1) {
-      const ends = await awaitAll(left.map((participant) => this.#lock(participant, "try")));
-      // `repeated` wins over a rejection, which the earlier attempt's own writes may have caused.
-      const repeated = ends.find((end) => end?.kind === "repeated");
-      if (repeated !== undefined) return repeated;
-      const rejected = firstRejection(ends);
-      // The anchor may have responded after the key that was rejected.
-      if (rejected !== undefined)
-        return { ...rejected, hasNoEarlierCommit: this.#hasNoEarlierCommit };
-      // Each end is now undefined, for a key that this attempt has locked, or a `conflict`, for a busy one.
-      const busyAt = ends.findIndex((end) => end !== undefined);
-      if (busyAt < 0) return undefined;
-      const holdsLaterKey = ends.includes(undefined, busyAt);
-      if (holdsLaterKey) return { kind: "conflict" };
-      left = left.slice(busyAt);
-    }
-    for (const participant of left) {
-      const end = await this.#lock(participant, "wait");
-      if (end !== undefined) return end;
-    }
-    return undefined;
+    return lockSecondaries(this.#plan.participants, this.#strategy, (participant, mode) =>
+      this.#lock(participant, mode).catch((error: unknown) => {
+        if (error instanceof KeyLockedError && this.#givesUp(mode))
+          return this.#conflictAt(participant);
+        this.#hasFailed = true;
+        throw error;
+      }),
+    );
   }
 
-  /**
-   * @param mode what to do if another transaction holds the key: `try` ends in a `conflict` at once, and `wait` goes on
-   *   until the key is free, or throws when time runs out
-   * @returns undefined if the key is locked now
-   */
-  async #lock(participant: Participant, mode: "try" | "wait"): Promise<AttemptEnd | undefined> {
+  /** Whether a lock that has waited in vain is not sent again. */
+  #givesUp(mode: LockMode): boolean {
+    return mode === "wait-once" || this.#hasFailed;
+  }
+
+  /** @returns undefined if the key has the attempt's lock or ticket now */
+  async #lock(participant: Participant, mode: LockMode): Promise<AttemptEnd | undefined> {
+    const { primary, claim } = this.#strategy;
     const { anchor, beganAtMs, configVersion, contentHash, locksUntil, span, until } = this.#plan;
-    const { index, key, condition, write } = participant;
+    const { key, condition, write } = participant;
     const step: LockStep = {
       kind: "lock",
       id: this.#id,
-      primary: participant === this.#primary ? undefined : keyTextOf(this.#primary.key),
+      primary: participant === primary ? undefined : keyTextOf(primary.key),
       condition,
       writes: write !== undefined,
       reportsGrowth: write?.mustNotGrow,
@@ -206,58 +144,106 @@ export class Attempt {
       contentHash,
       configVersion,
       patienceMs: this.#patienceMs,
-      waitsSinceMs: mode === "wait" ? beganAtMs : undefined,
+      waitsSinceMs: mode === "try" ? undefined : beganAtMs,
+      isTicket: participant === primary && claim === "ticket" ? true : undefined,
+    };
+    const afterWait = (): LockStep | undefined => {
+      if (this.#givesUp(mode)) return undefined;
+      return mode === "wound" ? { ...step, wounds: true } : step;
     };
     this.#possiblyLocked.add(participant);
     const scope = { configVersion, until, triesUntil: locksUntil, span };
-    const { intent, earlier, growthBytes, rejection } = await runStep(
-      { key, step, write },
-      scope,
-      this.#modules,
-    );
-    if (intent?.kind === "pending" && intent.id.startsWith(this.#id)) {
-      this.#id = intent.id;
-      if (growthBytes !== undefined) this.#growthBytes.set(key, growthBytes);
-      // The anchor places an intent only if it knows of no earlier attempt.
-      this.#hasNoEarlierCommit ||= step.isAnchor;
-      if (intent.writes && intent.timestamp > this.#timestamp) this.#timestamp = intent.timestamp;
-      return undefined;
+    const result = await runStep({ key, step, write, afterWait }, scope, this.#modules);
+    const { intent, growthBytes } = result;
+    if (intent === undefined || intent.kind === "committed" || !intent.id.startsWith(this.#id)) {
+      this.#possiblyLocked.delete(participant);
+      return this.#refusalIn(result, participant) ?? this.#conflictAt(participant);
     }
-    this.#possiblyLocked.delete(participant);
-    if (earlier !== undefined && earlier !== "absent") return { kind: "repeated", earlier };
-    this.#hasNoEarlierCommit ||= earlier === "absent";
-    if (rejection === undefined) return { kind: "conflict" };
-    return { kind: "rejected", index, rejection, hasNoEarlierCommit: this.#hasNoEarlierCommit };
+    this.#id = intent.id;
+    // A ticket proves nothing: an earlier attempt may have one too, and commit with it.
+    if (intent.kind === "ticket") return undefined;
+    if (growthBytes !== undefined) this.#growthBytes.set(key, growthBytes);
+    // The anchor is locked only if it knows of no earlier attempt.
+    this.hasNoEarlierCommit ||= step.isAnchor;
+    if (intent.writes && intent.timestamp > this.#timestamp) this.#timestamp = intent.timestamp;
+    return undefined;
+  }
+
+  /** Why the key has refused a lock, or the commit of a ticket; undefined if it was only busy. */
+  #refusalIn({ earlier, rejection }: StepResult, { index }: Participant): AttemptEnd | undefined {
+    const isRepeated = earlier !== undefined && earlier !== "absent";
+    this.hasNoEarlierCommit ||= earlier === "absent";
+    this.#hasFailed ||= isRepeated || rejection !== undefined;
+    if (isRepeated) return { kind: "repeated", earlier };
+    return rejection && { kind: "rejected", index, rejection };
+  }
+
+  #conflictAt(participant: Participant): AttemptEnd {
+    if (participant === this.#strategy.primary) return { kind: "conflict", obstacle: "primary" };
+    const isEarlier = keysBeforeLock(this.#plan.participants, this.#strategy).includes(participant);
+    return { kind: "conflict", obstacle: isEarlier ? "earlier-key" : "later-key" };
   }
 
   async #commit(): Promise<AttemptEnd> {
-    const plan = this.#plan;
-    const id = this.#id;
-    const timestamp = this.#timestamp;
-    const { key } = this.#primary;
-    const others = plan.participants.slice(1);
+    const [plan, modules, id] = [this.#plan, this.#modules, this.#id];
+    const { primary, claim } = this.#strategy;
+    const others = plan.participants.filter((one) => one !== primary);
     // The commit record lists only the written keys. The locks of keys that were only checked are just released.
     const secondaries = others.flatMap((one) => (one.write ? [keyTextOf(one.key)] : []));
-    this.hasSentCommit = true;
-    const step = { kind: "commit", id, timestamp, secondaries } as const;
-    const { intent, isApplied } = await runStep({ key, step }, plan, this.#modules);
-    const record = commitRecordOf(id, intent);
+    this.mayHaveCommitted = true;
+    const step = { kind: "commit", id, timestamp: this.#timestamp, secondaries } as const;
+    const result = await (claim === "ticket"
+      ? this.#redeem(step)
+      : runStep({ key: primary.key, step }, plan, modules));
+    const record = commitRecordOf(id, result.intent);
     // Only written secondaries need a commit record. Without any, none is stored, and `isApplied` is the only proof.
-    if (record === undefined && !isApplied) {
+    if (record === undefined && !result.isApplied) {
       await this.#release(others);
       return { kind: "lost" };
     }
+    if (record === undefined && claim === "ticket") {
+      assert(secondaries.length > 0, "the commit of a ticket leaves a commit record");
+      // The ticket was still there, and was removed. So no copy of the commit step has succeeded, or ever will.
+      this.mayHaveCommitted = false;
+      this.#possiblyLocked.delete(primary);
+      return this.#refusalIn(result, primary) ?? { kind: "conflict", obstacle: "commit" };
+    }
     // Listings, the change feed and mirrors do not see versions that are only staged. So the transaction is
     // acknowledged only once every key has its new version.
-    const checkedOnly = others.filter(({ write }) => write === undefined);
-    const finishing: Promise<unknown>[] = [this.#release(checkedOnly)];
-    if (record !== undefined) finishing.push(completeCommit(key, record, plan, this.#modules));
+    const finishing = [this.#release(others.filter(({ write }) => write === undefined))];
+    if (record !== undefined) finishing.push(this.#complete(record));
     await awaitAll(finishing).catch((error: unknown) => {
       if (!(error instanceof KvError)) throw error;
       const detail = `the transaction has committed, but not all of its keys have confirmed it: ${error.message}`;
       throw new KvError("write-unknown", detail, {}, { cause: error });
     });
-    return { kind: "committed", timestamp };
+    return { kind: "committed", timestamp: record?.timestamp ?? step.timestamp };
+  }
+
+  /**
+   * Commits with a ticket. The counter's holder may be waiting for one of this attempt's keys, so after one wait the
+   * ticket is released instead. If a copy of the commit step has succeeded meanwhile, that reports the commit record.
+   */
+  async #redeem(commit: CommitStep): Promise<StepResult> {
+    const [plan, modules] = [this.#plan, this.#modules];
+    const { primary } = this.#strategy;
+    const { key, write } = primary;
+    const redeems = { contentHash: plan.contentHash, isAnchor: primary === plan.anchor };
+    const step = { ...commit, redeems };
+    try {
+      return await runStep({ key, step, write, afterWait: () => undefined }, plan, modules);
+    } catch (error) {
+      if (!(error instanceof KeyLockedError)) throw error;
+      return runStep({ key, step: { kind: "release", id: commit.id } }, plan, modules);
+    }
+  }
+
+  async #complete(record: CommitRecord): Promise<void> {
+    const [plan, modules] = [this.#plan, this.#modules];
+    await releaseCommitted(record, plan, modules);
+    await modules.admission.runInBackground(() =>
+      forgetCommit(this.#strategy.primary.key, record, plan, modules),
+    );
   }
 
   /** Drops this attempt's intents. A step that fails is ignored: the key's replicas resolve what it leaves. */
@@ -269,10 +255,4 @@ export class Attempt {
       ),
     );
   }
-}
-
-/** The rejection that comes first in the request. */
-function firstRejection(ends: readonly (AttemptEnd | undefined)[]): Rejected | undefined {
-  const rejected = ends.filter((end) => end?.kind === "rejected");
-  return rejected.toSorted((a, b) => a.index - b.index)[0];
 }

@@ -3,7 +3,9 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import { REJECTION_REASONS, type Rejection } from "../../core/messages/transaction-step.ts";
 import { mayHideWrite, PATIENCE_MS_MAX } from "../../core/version/strong/intent.ts";
-import { Attempt, type Earlier, type Rejected, type TransactionPlan } from "./attempt.ts";
+import { Attempt, type AttemptModules } from "./attempt.ts";
+import type { Earlier, Rejected, TransactionPlan } from "./plan.ts";
+import type { Setback, Strategies } from "./strategy.ts";
 import { awaitAll, releaseIfEnded } from "../intents/resolve.ts";
 import { runStep, type StepModules } from "../intents/steps.ts";
 import type { ProtocolModules } from "../protocol.ts";
@@ -13,6 +15,10 @@ import type { ProtocolModules } from "../protocol.ts";
  * so that a request still has time to finish after it has waited for the locks of a coordinator that failed.
  */
 const PATIENCE_MS = 1_000;
+
+export interface RunModules extends AttemptModules, Pick<ProtocolModules, "generateWriteId"> {
+  readonly strategies: Strategies;
+}
 
 export interface Committed {
   readonly timestamp: HlcTimestamp;
@@ -26,9 +32,9 @@ export interface Committed {
  *
  * Invariant: a transaction commits at most once per write id, and never after the client was told that a retry of it
  * was rejected. One of its written keys, the anchor, remembers the outcome; it need not be the primary key, which
- * decides the commit. Every attempt must lock the anchor, which looks the id up in its recent writes and its write
- * history. A commit adds the id there before the anchor is unlocked. An "earlier attempt" may be of this request or of
- * another with the same id.
+ * decides the commit. Every attempt must lock the anchor, or commit with a ticket on it, and either looks the id up in
+ * its recent writes and its write history. A commit adds the id there before the anchor is unlocked. An "earlier
+ * attempt" may be of this request or of another with the same id.
  *
  * - Suppose that a transfer of 10 commits, and its response is lost. Without the lookup, the retry would transfer
  *   another 10, or fail a check that the transfer itself made false and report "nothing was written".
@@ -40,27 +46,35 @@ export interface Committed {
  */
 export async function runTransaction(
   plan: TransactionPlan,
-  modules: ProtocolModules,
+  modules: RunModules,
   whileLocked?: () => Promise<void>,
 ): Promise<Committed> {
   let mayHaveCommitted = false;
-  let patienceMs = PATIENCE_MS;
-  let order: "parallel" | "sequential" = "parallel";
+  const setbacks: Setback[] = [];
   try {
     for (;;) {
-      const attempt = new Attempt({ name: modules.generateWriteId(), patienceMs }, plan, modules);
-      const end = await attempt.run(order, whileLocked).finally(() => {
+      const strategy = modules.strategies.choose(plan.participants, setbacks);
+      // A waiter has aborted an attempt as too slow, so ask the waiters for more patience.
+      const patienceMs = setbacks.includes("lost") ? PATIENCE_MS_MAX : PATIENCE_MS;
+      const name = modules.generateWriteId();
+      const attempt = new Attempt({ name, patienceMs, strategy }, plan, modules);
+      const end = await attempt.run(whileLocked).finally(() => {
+        // This request's earlier attempts cannot commit any more, so the anchor's verdict on them is final.
+        if (attempt.hasNoEarlierCommit) mayHaveCommitted = false;
         // A transaction without an anchor writes nothing, so its outcome is never in doubt.
-        mayHaveCommitted ||= attempt.hasSentCommit && plan.anchor !== undefined;
+        mayHaveCommitted ||= attempt.mayHaveCommitted && plan.anchor !== undefined;
       });
       if (end.kind === "committed") return { timestamp: end.timestamp, isRepeated: false };
       if (end.kind === "repeated") return await earlierOutcome(end.earlier, plan, modules);
-      if (end.kind === "rejected") return await reject(end, plan, modules);
+      if (end.kind === "rejected") {
+        const earlier = await confirmRejection(end, attempt, plan, modules);
+        if (earlier !== "absent") return await earlierOutcome(earlier, plan, modules);
+        mayHaveCommitted = false;
+        throw rejectionError(end.index, end.rejection);
+      }
       modules.telemetry.metrics.transactionRestarts.with(end.kind).add();
-      // `conflict`: locking in parallel met a busy key, so lock one by one. `lost`: a waiter has aborted the attempt as
-      // too slow, so ask the waiters for more patience.
-      order = end.kind === "conflict" ? "sequential" : "parallel";
-      if (end.kind === "lost") patienceMs = PATIENCE_MS_MAX;
+      if (end.kind === "lost") setbacks.push("lost");
+      else setbacks.push(strategy.isMoved === true ? "moved" : end.obstacle);
       if (modules.clock.now() >= plan.locksUntil) {
         const detail = "the transaction timed out while other transactions held its keys; retry";
         throw new KvError("overloaded", detail);
@@ -102,18 +116,17 @@ class EarlierAttemptError extends KvError {
 }
 
 /**
- * Reports a failed check. An earlier attempt's own write may be what made it fail, so the anchor first looks
- * for such an attempt. On a retry it also records the rejection, because the first request may still be on its way, and
- * the check may hold again by then.
+ * An earlier attempt's own write may be what made a check fail, so the anchor looks for such an attempt. On a retry it
+ * also records the rejection, because the first request may still be on its way, and the check may hold again by then.
  *
- * @returns the earlier attempt's commit, if there is one
- * @throws KvError otherwise
+ * @returns `absent` if the rejection stands
  */
-async function reject(
-  { index, rejection, hasNoEarlierCommit }: Rejected,
+async function confirmRejection(
+  { index, rejection }: Rejected,
+  { hasNoEarlierCommit }: Attempt,
   plan: TransactionPlan,
   modules: StepModules,
-): Promise<Committed> {
+): Promise<Earlier> {
   const { anchor } = plan;
   const isRetry = anchor?.write?.isRetry === true;
   // If the anchor has already ruled out an earlier commit, the step is needed only to record a retry's rejection.
@@ -123,9 +136,9 @@ async function reject(
     const write = { ...anchor.write, content: undefined, update: undefined };
     const step = { kind: "reject", contentHash } as const;
     const { earlier = "absent" } = await runStep({ key: anchor.key, step, write }, plan, modules);
-    if (earlier !== "absent") return earlierOutcome(earlier, plan, modules);
+    return earlier;
   }
-  throw rejectionError(index, rejection);
+  return "absent";
 }
 
 /** The outcome of the earlier attempt, which the anchor lists under the transaction's hash if it has committed. */

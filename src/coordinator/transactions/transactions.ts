@@ -34,8 +34,9 @@ import type { Batches } from "../batching/batches.ts";
 import { checkNotDelayed, type ProtocolModules } from "../protocol.ts";
 import type { Deadline } from "../rounds/deadline.ts";
 import { targetOf, type Target } from "../target.ts";
-import type { Participant, TransactionPlan } from "./attempt.ts";
-import { runTransaction } from "./run-transaction.ts";
+import type { Participant, TransactionPlan } from "./plan.ts";
+import { runTransaction, type RunModules } from "./run-transaction.ts";
+import { Strategies } from "./strategy.ts";
 import type { StepWrite } from "../intents/steps.ts";
 import { RESPONSE_BYTES_MAX } from "../admission/response-budget.ts";
 import { sizeOf } from "../batching/batch.ts";
@@ -63,11 +64,11 @@ type Placed<T> = T & { readonly index: number; readonly target: Target };
  * admits it, and plans the order of its locks. `runTransaction` then runs the two-phase commit.
  */
 export class Transactions {
-  readonly #modules: TransactionsModules;
+  readonly #modules: TransactionsModules & RunModules;
   readonly #queue: AdmissionQueue;
 
   constructor(options: AdmissionOptions, modules: TransactionsModules) {
-    this.#modules = modules;
+    this.#modules = { ...modules, strategies: new Strategies(modules) };
     const keysMax = Math.max(TRANSACTION_KEYS_MAX, options.operationsMax * OPERATIONS_SHARE);
     // `bound` and `what` name the limit when a request is refused. The budget counts the keys of all transactions.
     const queueOptions = { ...options, bound: "transactionKeysMax", what: "transactions" };
@@ -241,16 +242,17 @@ export class Transactions {
     { endsAt, span }: Deadline,
   ): TransactionPlan {
     const { clock, clusterConfig } = this.#modules;
-    // All transactions lock their keys in this order, which prevents deadlocks. The first key is the primary. It stores
-    // whether the transaction has committed, so it comes from a bucket with the most replicas.
+    // All transactions wait for their keys in this order, which prevents deadlocks.
     const participants = placed
       .toSorted(
         ({ target: a }, { target: b }) =>
           b.properties.n - a.properties.n || compareBytes(a.key, b.key),
       )
-      .map(({ index, target: { key }, condition }) => ({
+      .map(({ index, target: { key, preferenceList, properties }, condition }) => ({
         index,
         key,
+        n: properties.n,
+        preferenceList,
         condition,
         write: writes[index],
       }));

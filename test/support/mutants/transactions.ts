@@ -13,10 +13,10 @@ const WITHOUT_SECOND_PASS: Edit = {
   replace: "if (true)",
 };
 const FORGOTTEN_EARLY: Edit = {
-  file: "src/coordinator/intents/resolve",
-  find: "await awaitAll(secondaries.map(",
+  file: ATTEMPT,
+  find: "await releaseCommitted(",
   replace:
-    'await runStep({ key: primary, step: { kind: "forget", id } }, scope, modules); await awaitAll(secondaries.map(',
+    "await forgetCommit(this.#strategy.primary.key, record, plan, modules); await releaseCommitted(",
 };
 
 /** Mutants of transactions. Each omits one rule of the protocol. */
@@ -24,7 +24,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   "secondaries-locked-with-primary": {
     breaks: "a transaction locks all keys at once, so its primary may be locked after an abort",
     file: ATTEMPT,
-    find: 'const primaryEnd = await this.#lock(this.#primary, "wait");',
+    find: 'const primaryEnd = await this.#lock(primary, claim === "try" ? "try" : "wait");',
     replace:
       'return (await awaitAll(this.#plan.participants.map((it) => this.#lock(it, "wait")))).find(Boolean); const primaryEnd = undefined;',
     also: [WITHOUT_BALLOT],
@@ -38,7 +38,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     file: ATTEMPT,
     find: "this.#id = intent.id;",
     replace:
-      "this.#id = intent.id; if (!write && participant !== this.#primary) await this.#release([participant]);",
+      "this.#id = intent.id; if (!write && participant !== primary) await this.#release([participant]);",
   },
   "expiry-ignores-intent": {
     breaks: "a value expires although a transaction that has checked it may still commit",
@@ -116,7 +116,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     seeds: 5,
     checkers: ["strict-serializable"],
     file: ATTEMPT,
-    find: "this.hasSentCommit = true;",
-    replace: "this.hasSentCommit = true; await this.#release(others);",
+    find: "this.mayHaveCommitted = true;",
+    replace: "this.mayHaveCommitted = true; await this.#release(others);",
   },
 };

@@ -1,0 +1,102 @@
+import { assert } from "../../core/assert.ts";
+import { isFinal } from "../../core/layout/finalisation.ts";
+import { FEATURES } from "../../core/releases/features.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type { StepModules } from "../intents/steps.ts";
+import { proposingOrder } from "../rounds/round.ts";
+import type { Obstacle, Participant } from "./plan.ts";
+
+/** A transaction that writes, and has more keys than this, is wide: locking them one by one would take too long. */
+const NARROW_KEYS_MAX = 16;
+/** A register may hold a commit record for each of its tickets, so the keys that one lists must be short. */
+const TICKET_KEY_BYTES_MAX = 512;
+/** Giving up a ticket locks the counter, which blocks the commits of others. So one blocked commit is not enough. */
+const BLOCKED_COMMITS_MAX = 2;
+/** After a conflict of a moved primary, the node moves none for this long. So contended workloads rarely pay for it. */
+const MOVE_PAUSE_MS = 1_000;
+
+/** How an attempt locks its keys. */
+export interface Strategy {
+  readonly primary: Participant;
+  /** If the primary is busy, `try` ends in a conflict. `ticket` waits too, but does not lock the key. */
+  readonly claim: "wait" | "try" | "ticket";
+  /** For the secondaries: try all at once, wait for each in turn, or wait for all at once. */
+  readonly order: "parallel" | "sequential" | "wide";
+  /** The primary was chosen because this node is its proposer. */
+  readonly isMoved?: boolean;
+}
+
+/** Why an attempt had to be repeated. */
+export type Setback = Obstacle | "moved" | "lost";
+
+type Modules = Pick<StepModules, "clock" | "clusterConfig" | "replicas">;
+
+/**
+ * Chooses the strategy of each attempt (docs/design/019-transactions.md#the-primary). Any key is safe as the primary,
+ * if no other has more replicas: the decision must be as durable as the writes.
+ */
+export class Strategies {
+  readonly #modules: Modules;
+  #movesFrom: Instant = -Infinity;
+
+  constructor(modules: Modules) {
+    this.#modules = modules;
+  }
+
+  /** @param setbacks those of the request's earlier attempts, oldest first */
+  choose(participants: readonly Participant[], setbacks: readonly Setback[]): Strategy {
+    const { clock, clusterConfig, replicas } = this.#modules;
+    const [first] = participants;
+    assert(first !== undefined, "a transaction has a key");
+    if (setbacks.at(-1) === "moved") this.#movesFrom = clock.now() + MOVE_PAUSE_MS;
+    const isShared = isFinal(clusterConfig(), FEATURES["shared-intents"].since);
+    const written = participants.filter(({ write }) => write !== undefined);
+    const candidates = written.filter(({ n }) => n === first.n);
+    // The primary's lock is exclusive, so a key that is only checked can be shared only as a secondary.
+    const primary = isShared ? (candidates[0] ?? first) : first;
+    if (isShared && written.length > 0 && participants.length > NARROW_KEYS_MAX)
+      return { primary, claim: "wait", order: "wide" };
+
+    // An attempt that was aborted as too slow starts again in the faster order.
+    const recent = setbacks.slice(setbacks.lastIndexOf("lost") + 1);
+    const wasOutOfOrder = recent.includes("earlier-key");
+    const order = wasOutOfOrder || recent.includes("later-key") ? "sequential" : "parallel";
+    const counter = isShared ? ticketKeyOf(candidates, written) : undefined;
+    const blockedCommits = setbacks.filter((setback) => setback === "commit").length;
+    if (counter !== undefined && blockedCommits < BLOCKED_COMMITS_MAX)
+      return { primary: counter, claim: "ticket", order };
+
+    // If both a checked key and the primary after it are busy, their users may be waiting for each other, and only
+    // strict lock order ensures progress. A busy checked key alone must not lead there: its readers would all lock it
+    // exclusively, and keep it busy for the next ones.
+    if (setbacks.includes("primary")) return { primary: first, claim: "wait", order };
+    if (wasOutOfOrder) return { primary, claim: "try", order };
+
+    const isLocal = ({ preferenceList }: Participant): boolean =>
+      proposingOrder(replicas, preferenceList)[0] === replicas.self;
+    const mayMove = setbacks.length === 0 && clock.now() >= this.#movesFrom && !isLocal(primary);
+    // Counters tend to be busy, and the primary is locked for longest.
+    const local = mayMove ? candidates.find((one) => !isIncrement(one) && isLocal(one)) : undefined;
+    return local === undefined
+      ? { primary, claim: "wait", order }
+      : { primary: local, claim: "try", order, isMoved: true };
+  }
+}
+
+/** The last counter, so that its commit waits in lock order with the other counters. */
+function ticketKeyOf(
+  candidates: readonly Participant[],
+  written: readonly Participant[],
+): Participant | undefined {
+  const counter = candidates.findLast((one) => isIncrement(one) && one.condition === undefined);
+  // Only a commit record reports the commit's timestamp, and there is none unless another key is written.
+  if (counter === undefined || written.length < 2) return undefined;
+  // The commit of a ticket does not check quotas.
+  if (written.some(({ write }) => write?.mustNotGrow === true)) return undefined;
+  const listedBytes = written.reduce((sum, { key }) => sum + key.length, -counter.key.length);
+  return listedBytes <= TICKET_KEY_BYTES_MAX ? counter : undefined;
+}
+
+function isIncrement({ write }: Participant): boolean {
+  return write?.update?.kind === "increment";
+}
