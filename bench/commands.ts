@@ -163,6 +163,11 @@ export const COMMANDS: readonly BenchCommand[] = [
     options: ["--seconds 10", "--clients 64"],
   },
   {
+    name: "checkouts",
+    summary: "transactions on one stock key, compared with the previous release",
+    options: ["--seconds 5", "--rounds 5", "--clients 32"],
+  },
+  {
     name: "tenants",
     summary: "a quiet user's read latency beside a noisy user, relative to an idle cluster",
     options: ["--noise hot|spread", "--seconds 4", PORT],

@@ -15,6 +15,7 @@ import { RETRIES } from "./retries.ts";
 import { REUSED_NAMES } from "./buckets/reused-names.ts";
 import { SIBLINGS } from "./siblings.ts";
 import { TRANSACTION_COMMITS } from "./transactions/commits.ts";
+import { TICKET_COMMITS } from "./transactions/ticket-commits.ts";
 import { TRANSACTION_READS } from "./transactions/reads.ts";
 import { TRANSACTION_RETRIES } from "./transactions/retries.ts";
 import type { Schedule } from "./schedule.ts";
@@ -42,6 +43,7 @@ export const SCHEDULES: readonly Schedule[] = [
   ...REGISTERS,
   ...REGISTER_GC,
   ...TRANSACTION_COMMITS,
+  ...TICKET_COMMITS,
   ...TRANSACTION_READS,
   ...TRANSACTION_RETRIES,
 ];

@@ -1,5 +1,6 @@
 import type { Edit, Mutant } from "./mutant.ts";
 
+const RESOLVE = "src/coordinator/intents/resolve";
 const ATTEMPT = "src/coordinator/transactions/attempt";
 const RUN = "src/coordinator/transactions/run-transaction";
 const STEPS = "src/coordinator/strong/steps/step-effect";
@@ -90,6 +91,36 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     find: "return a?.version?.timestamp === b?.version?.timestamp;",
     replace:
       "return (a?.version?.content && a.version.timestamp) === (b?.version?.content && b.version.timestamp);",
+  },
+  "ticket-counts-as-ended": {
+    breaks: "a reader that finds a ticket on the primary drops the staged write",
+    file: RESOLVE,
+    find: 'intent.kind !== "committed"',
+    replace: 'intent.kind === "pending"',
+  },
+  "reader-queries-any-intent": {
+    breaks: "a reader does not say which of the primary's intents it needs",
+    file: RESOLVE,
+    find: 'kind: "query", id',
+    replace: 'kind: "query"',
+  },
+  "blocked-ticket-kept": {
+    breaks: "an attempt whose commit is blocked drops its other keys, but keeps its ticket",
+    file: ATTEMPT,
+    find: 'return runStep({ key, step: { kind: "release", id: commit.id } }, plan, modules);',
+    replace: "return { isApplied: true };",
+  },
+  "refused-ticket-commits": {
+    breaks: "a commit step that has only removed the ticket counts as a commit",
+    file: ATTEMPT,
+    find: ' && claim === "ticket")',
+    replace: " && false)",
+  },
+  "lost-attempt-stays-in-doubt": {
+    breaks: "a rejection has an unknown outcome, although the anchor has ruled out a commit",
+    file: RUN,
+    find: "throw mayHaveCommitted ?",
+    replace: 'throw mayHaveCommitted || setbacks.includes("lost") ?',
   },
   "rejection-without-anchor": {
     breaks: "a retry is rejected without looking for an earlier attempt's commit",

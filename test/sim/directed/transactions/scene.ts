@@ -1,4 +1,3 @@
-import { compareBytes } from "../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import type { Step } from "../../../../src/core/messages/transaction-step.ts";
 import type { TransactionOperation, TransactionRequest } from "../../../../src/ports/operations.ts";
@@ -8,6 +7,7 @@ import {
   type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { inLockOrder } from "../../../unit/coordinator/transactions/load.ts";
 import { transact } from "../../../unit/coordinator/transactions/support.ts";
 import type { Hold, MessageFilter } from "../hold.ts";
 import { Stage } from "../stage.ts";
@@ -38,16 +38,14 @@ export async function openScene(options: VirtualClusterOptions = {}): Promise<Sc
   const stage = await Stage.open({ ...options, bucket });
   const { cluster, a, b, c } = stage;
   const coordinator = await cluster.coordinator();
-  const inLockOrder = Array.from({ length: 100 }, (_, i) => `key-${i}`).toSorted((one, other) =>
-    compareBytes(storageKeyOf(one), storageKeyOf(other)),
-  );
+  const keys = inLockOrder(100);
   const isOn = (nodes: readonly VirtualNode[]) => (key: string) =>
     cluster.preferenceList(key).every((id, at) => id === nodes[at]?.id);
   return {
     stage,
     coordinator,
-    primary: inLockOrder.find(isOn([a, b, c])) ?? "",
-    secondary: inLockOrder.findLast(isOn([c, b, a])) ?? "",
+    primary: keys.find(isOn([a, b, c])) ?? "",
+    secondary: keys.findLast(isOn([c, b, a])) ?? "",
     hold: (step, key, filter) =>
       stage.hold({
         kind: "forward",
