@@ -16,7 +16,11 @@ test.skipIf(!needsPreviousReleases())(
     const [previous, current] = [previousRelease().main, kvMain(undefined)];
     let main = previous;
     await using cluster = await startCluster({ nodes: 3, main: () => main });
-    await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000, attemptsMax: 10 });
+    await using client = new KvClient({
+      endpoints: cluster.urls,
+      timeoutMs: 30_000,
+      attemptsMax: 10,
+    });
     await untilFinalised(cluster, client);
     await client.admin.putBucket(bucket, { mode: "strong" });
     await client.put("price", "1", { bucket });
@@ -25,7 +29,10 @@ test.skipIf(!needsPreviousReleases())(
     const buy = async (buyer: string): Promise<void> => {
       while (load.isRunning) {
         await client.transact(async (tx) => {
-          const [price, spent] = await Promise.all([tx.get("price", { bucket }), tx.get(buyer, { bucket })]);
+          const [price, spent] = await Promise.all([
+            tx.get("price", { bucket }),
+            tx.get(buyer, { bucket }),
+          ]);
           const by = Number(price.text());
           tx.put(buyer, String(Number(spent.text() ?? 0) + by), { bucket });
           tx.increment("revenue", { bucket, by });
@@ -46,7 +53,9 @@ test.skipIf(!needsPreviousReleases())(
       await auditedRevenue();
     };
 
-    const buyers = BUYERS.map((buyer) => buy(buyer).catch((error: unknown) => load.failures.push(error)));
+    const buyers = BUYERS.map((buyer) =>
+      buy(buyer).catch((error: unknown) => load.failures.push(error)),
+    );
     try {
       for (main of [current, previous, current]) {
         for (const node of Object.values(cluster.nodes)) {

@@ -33,19 +33,23 @@ test.each([
   { proposers: [1, 2, 3], trips: [8, 6] },
   { proposers: [2, 3, 1], trips: [8, 6] },
   { proposers: [2, 3, 2], trips: [10, 8] },
-])("n1 writes keys of the proposers $proposers in $trips round trips (new, recent)", async ({ proposers, trips }) => {
-  const cluster = await spreadOut(await openStrong());
-  const keys = proposers.map(
-    (number, at) => KEYS.slice(50 * at).find((key) => cluster.preferenceList(key)[0] === `n${number}`) ?? "",
-  );
-  const operations = keys.map((key) => put(key, "v"));
-  for (const expected of trips) {
-    const ms = await timeOf(cluster, transact(cluster.node(1), operations));
-    expect(Math.round(ms / ROUND_TRIP_MS)).toBe(expected);
-    await cluster.time.advance(200);
-    expect(lockedKeys(cluster, keys)).toEqual([]);
-  }
-});
+])(
+  "n1 writes keys of the proposers $proposers in $trips round trips (new, recent)",
+  async ({ proposers, trips }) => {
+    const cluster = await spreadOut(await openStrong());
+    const keys = proposers.map(
+      (number, at) =>
+        KEYS.slice(50 * at).find((key) => cluster.preferenceList(key)[0] === `n${number}`) ?? "",
+    );
+    const operations = keys.map((key) => put(key, "v"));
+    for (const expected of trips) {
+      const ms = await timeOf(cluster, transact(cluster.node(1), operations));
+      expect(Math.round(ms / ROUND_TRIP_MS)).toBe(expected);
+      await cluster.time.advance(200);
+      expect(lockedKeys(cluster, keys)).toEqual([]);
+    }
+  },
+);
 
 test("a node that stops right after a response still removes the commit record", async () => {
   const cluster = await spreadOut(await openStrong());
@@ -59,7 +63,8 @@ test("a node that stops right after a response still removes the commit record",
 describe.each(POSITIONS)("50 transactions that check a key %s their own", (_, setting) => {
   test("take at most twice as long as one", async () => {
     const cluster = await spreadOut(await openStrong(), [setting]);
-    const send = (client: number) => transact(nodeOf(cluster, client), [check(setting), own(client)]);
+    const send = (client: number) =>
+      transact(nodeOf(cluster, client), [check(setting), own(client)]);
     const oneMs = await timeOf(cluster, send(50));
     const all = Promise.all(Array.from({ length: 50 }, (_none, client) => send(client)));
     expect(await timeOf(cluster, all)).toBeLessThan(2 * oneMs);
@@ -121,14 +126,20 @@ describe.each(POSITIONS)("checkouts of 16 clients, with the stock %s their order
     await cluster.run(node.put(stock, "5"));
     const orders = OWN.slice(0, 16);
     const ends = await cluster.run(
-      Promise.allSettled(orders.map((_key, client) => transact(nodeOf(cluster, client), checkout(client)))),
+      Promise.allSettled(
+        orders.map((_key, client) => transact(nodeOf(cluster, client), checkout(client))),
+      ),
     );
     const stored = await cluster.run(Promise.all(orders.map((key) => node.get(key))));
     expect(stored.map(({ version }) => version && etagOf(version))).toEqual(
-      ends.map((end) => (end.status === "fulfilled" && end.value.version ? etagOf(end.value.version) : undefined)),
+      ends.map((end) =>
+        end.status === "fulfilled" && end.value.version ? etagOf(end.value.version) : undefined,
+      ),
     );
     const soldOut = { reason: { code: "counter-limit", outcome: "not-applied" } };
-    expect(ends.filter(({ status }) => status === "rejected")).toMatchObject(Array.from({ length: 11 }, () => soldOut));
+    expect(ends.filter(({ status }) => status === "rejected")).toMatchObject(
+      Array.from({ length: 11 }, () => soldOut),
+    );
   });
 });
 
@@ -144,31 +155,40 @@ test("two transactions that each increment what the other puts both commit", asy
 });
 
 describe.skipIf(!needsPreviousReleases())("beside release 0.8.0,", () => {
-  test.each([2, 4, 6])("%i clients that check what the others write keep three quarters of its rate", async (clients) => {
-    const commitsOn = async (cluster: VirtualCluster): Promise<number> => {
-      const load = new Load(await spreadOut(cluster, [FIRST, LAST]), clients, (client) =>
-        client % 2 === 0 ? [check(FIRST), put(LAST, "v")] : [put(FIRST, "v"), check(LAST)],
-      );
-      const commits = await load.commitsIn(6_000);
-      console.log("SKEW",clients,commits,await load.stop());
-      expect(await load.stop()).toEqual([]);
-      return commits;
-    };
-    const before = await commitsOn(await openOnPreviousRelease());
-    expect(await commitsOn(await openStrong())).toBeGreaterThanOrEqual(0.75 * before);
-  });
+  test.each([2, 4, 6])(
+    "%i clients that check what the others write keep three quarters of its rate",
+    async (clients) => {
+      const commitsOn = async (cluster: VirtualCluster): Promise<number> => {
+        const load = new Load(await spreadOut(cluster, [FIRST, LAST]), clients, (client) =>
+          client % 2 === 0 ? [check(FIRST), put(LAST, "v")] : [put(FIRST, "v"), check(LAST)],
+        );
+        const commits = await load.commitsIn(6_000);
+        console.log("SKEW", clients, commits, await load.stop());
+        expect(await load.stop()).toEqual([]);
+        return commits;
+      };
+      const before = await commitsOn(await openOnPreviousRelease());
+      expect(await commitsOn(await openStrong())).toBeGreaterThanOrEqual(0.75 * before);
+    },
+  );
 
   test("checkouts that check a price run through the finalisation, and overlap only after it", async () => {
     const cluster = await openOnPreviousRelease();
     await restartAllOn(cluster, Node);
     await spreadOut(cluster, [FIRST, LAST]);
-    const load = new Load(cluster, 4, (client) => [check(FIRST), add(LAST, -1), add(OWN[client] ?? "", 1)]);
+    const load = new Load(cluster, 4, (client) => [
+      check(FIRST),
+      add(LAST, -1),
+      add(OWN[client] ?? "", 1),
+    ]);
     const before = await load.commitsIn(2_000);
     await cluster.run(cluster.node(1).change(finaliseChange(new Uint8Array(8).fill(7))));
     await cluster.time.advance(1_000);
     expect(await load.commitsIn(2_000)).toBeGreaterThan(2 * before);
     expect(await load.stop()).toEqual([]);
-    const [stock, ...sold] = await cluster.run(readAll(cluster.node(2), [LAST, ...OWN.slice(0, 4)]));
+    const [stock, ...sold] = await cluster.run(
+      readAll(cluster.node(2), [LAST, ...OWN.slice(0, 4)]),
+    );
     expect(Number(stock)).toBe(1_000 - load.commits);
     expect(sold.reduce((sum, text) => sum + Number(text), 0)).toBe(load.commits);
   });

@@ -23,7 +23,10 @@ export function nodeOf(cluster: VirtualCluster, client: number): VirtualNode {
 }
 
 /** Moves the nodes apart, lets their failure detectors adapt, and sets these keys to 1000. */
-export async function spreadOut(cluster: VirtualCluster, keys: readonly string[] = []): Promise<VirtualCluster> {
+export async function spreadOut(
+  cluster: VirtualCluster,
+  keys: readonly string[] = [],
+): Promise<VirtualCluster> {
   cluster.deliveryPolicy = () => [ROUND_TRIP_MS / 2];
   await cluster.time.advance(2_000);
   for (const key of keys) await cluster.run(cluster.node(1).put(key, "1000"));
