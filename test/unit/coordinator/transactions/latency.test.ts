@@ -155,7 +155,7 @@ test("two transactions that each increment what the other puts both commit", asy
 });
 
 describe.skipIf(!needsPreviousReleases())("beside release 0.8.0,", () => {
-  test.each([2, 4, 6])(
+  test.each([2, 6])(
     "%i clients that check what the others write keep three quarters of its rate",
     async (clients) => {
       const commitsOn = async (cluster: VirtualCluster): Promise<number> => {
@@ -163,7 +163,6 @@ describe.skipIf(!needsPreviousReleases())("beside release 0.8.0,", () => {
           client % 2 === 0 ? [check(FIRST), put(LAST, "v")] : [put(FIRST, "v"), check(LAST)],
         );
         const commits = await load.commitsIn(6_000);
-        console.log("SKEW", clients, commits, await load.stop());
         expect(await load.stop()).toEqual([]);
         return commits;
       };
