@@ -205,6 +205,7 @@ paths:
         - $ref: "#/components/parameters/Ttl"
         - $ref: "#/components/parameters/WaitForTurn"
         - $ref: "#/components/parameters/Lease"
+        - $ref: "#/components/parameters/KeepTtl"
         - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
@@ -424,6 +425,7 @@ paths:
         - $ref: "#/components/parameters/Ttl"
         - $ref: "#/components/parameters/WaitForTurn"
         - $ref: "#/components/parameters/Lease"
+        - $ref: "#/components/parameters/KeepTtl"
         - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
@@ -2107,6 +2109,12 @@ components:
         No wall clock ends it early, and it may start again if its replicas restart while it is held. `wait` implies it.
       schema: { enum: ["", "true", "false"] }
       example: ""
+    KeepTtl:
+      name: keepTtl
+      in: query
+      description: In mode `strong`, keeps the key's expiry. `ttl` then applies only to a new key. Needs 0.9.0, finalised.
+      schema: { enum: ["", "true", "false"] }
+      example: ""
     RestoreStart:
       name: restoreStart
       in: query
@@ -3157,6 +3165,7 @@ components:
         ttl:
           description: For put and increment. Required for touch, where null removes the TTL.
           oneOf: [{ $ref: "#/components/schemas/Ttl" }, { type: "null" }]
+        keepTtl: { type: boolean, description: For put. As the parameter of a PUT. }
         restoreStart: { type: integer, format: int64 }
         lease: { type: boolean, description: For put. Nodes before 0.8.0 reject the operation. }
         by: { $ref: "#/components/schemas/Counter", description: For increment. Default 1. }
@@ -3225,6 +3234,7 @@ components:
         ttl:
           $ref: "#/components/schemas/Ttl"
           description: For put, and for an increment that creates its counter.
+        keepTtl: { type: boolean, description: For put. As the parameter of a PUT. }
         by: { $ref: "#/components/schemas/Counter", description: For increment. Default 1. }
         min: { $ref: "#/components/schemas/Counter", description: For increment. }
         max: { $ref: "#/components/schemas/Counter", description: For increment. }

@@ -89,7 +89,6 @@ export const INCREMENT_ONLY: readonly string[] = ["by", "min", "max"];
 export const LIST_ONLY: readonly string[] = ["start", "end", "reverse", "segment", "limit"];
 
 export const PUT_ONLY: readonly string[] = ["ifAbsent", "wait", "lease"];
-export const UNFIT_FOR_PUT: readonly string[] = ["keepTtl", ...INCREMENT_ONLY];
 export const UNFIT_FOR_DELETE: readonly string[] = [...PUT_ONLY, ...INCREMENT_ONLY];
 export const UNFIT_FOR_UPDATE: readonly string[] = [
   "writeId",
@@ -159,7 +158,7 @@ export function checkWord(what: string, value: unknown): void {
 
 /** Copies a key of bytes. An invalid key is returned as it is, for the call to reject. */
 export function copyOfKey<Key>(key: Key): Key | Uint8Array {
-  if (!(key instanceof Uint8Array)) return key;
+  if (!isBytes(key)) return key;
   // A JSON entry returns its key, so a Buffer must stay a Buffer and a plain array a plain one.
   return key.constructor === Uint8Array ? new Uint8Array(key) : copyBytes(key);
 }
@@ -203,8 +202,15 @@ export function tagOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice(8, -1);
 }
 
+/** Under jsdom, a Buffer is no instance of the global `Uint8Array`. */
+export function isBytes(value: unknown): value is Uint8Array {
+  return (
+    value instanceof Uint8Array || (ArrayBuffer.isView(value) && tagOf(value) === "Uint8Array")
+  );
+}
+
 export function isTextOrBytes(value: unknown): boolean {
-  return typeof value === "string" || value instanceof Uint8Array;
+  return typeof value === "string" || isBytes(value);
 }
 
 export function isThenable<T>(value: T | Promise<T>): value is Promise<T> {

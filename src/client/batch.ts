@@ -84,6 +84,8 @@ export type BatchOperation<V extends Value = string | Uint8Array> =
       readonly contentType?: string | undefined;
       readonly contentEncoding?: string | undefined;
       readonly ttlSeconds?: number | undefined;
+      /** Keep the key's expiry, so that `ttlSeconds` applies only to a new key. Mode `strong` only, since 0.9.0. */
+      readonly keepTtl?: boolean | undefined;
       /** Write only if the key has no value. Mode `strong` only. */
       readonly ifAbsent?: boolean | undefined;
       /** As in `put`: the TTL is an exclusive lease. Nodes before 0.8.0 reject the operation. */
@@ -204,8 +206,8 @@ function tooLarge(limit: string): KvError {
 
 /** The fields of an operation that are not options. */
 const PARTS = ["op", "key", "value"];
-const UNFIT_FOR_PUT = ["wait", "keepTtl", ...INCREMENT_ONLY];
-const UNFIT_FOR_GET = [...UNFIT_FOR_PUT, "lease"];
+const UNFIT_FOR_PUT = ["wait", ...INCREMENT_ONLY];
+const UNFIT_FOR_GET = [...UNFIT_FOR_PUT, "keepTtl", "lease"];
 
 /** @throws TypeError for an unknown operation or option */
 function checkOperation(operation: { readonly op: KeyOperation }): void {
@@ -282,6 +284,7 @@ function itemOf(operation: Operation, { mintWriteId, beginIncrement }: BatchModu
     contentType,
     contentEncoding: operation.contentEncoding ?? undefined,
     ttl: operation.ttlSeconds,
+    keepTtl: operation.keepTtl === true ? true : undefined,
     lease: operation.lease === true ? true : undefined,
   };
 }

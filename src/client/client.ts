@@ -14,7 +14,7 @@ import {
   copyOfOptions,
   PUT_ONLY,
   UNFIT_FOR_DELETE,
-  UNFIT_FOR_PUT,
+  INCREMENT_ONLY,
   UNFIT_FOR_UPDATE,
 } from "./arguments.ts";
 import {
@@ -118,6 +118,7 @@ import type { ClusterUsage } from "../core/usage/cluster-usage.ts";
 
 import { Requests } from "./requests.ts";
 import { entriesOf, keysOf, ListResumption, pagesOf } from "./prefix/listing.ts";
+import { anySignal } from "./shared-signal.ts";
 
 export { hasCode, KvError } from "../core/errors.ts";
 export { Session } from "./session.ts";
@@ -252,7 +253,7 @@ export class KvClient implements AsyncDisposable {
   ): Promise<WriteResult> {
     const subject = subjectOf("put", key, options);
     try {
-      checkOptions(options, UNFIT_FOR_PUT);
+      checkOptions(options, INCREMENT_ONLY);
       const writing = this.#requests.writing(options);
       if (options.wait === true) return await this.#requests.waitingPut(key, value, writing);
       return writtenResult(await this.#requests.put(key, value, writing), writing.writeId);
@@ -686,7 +687,7 @@ export class KvClient implements AsyncDisposable {
   /** The signal for a long poll, which closing the client also aborts. */
   #untilClosed(signal: AbortSignal | undefined): AbortSignal {
     const closing = this.#closing.signal;
-    return signal ? AbortSignal.any([signal, closing]) : closing;
+    return signal ? anySignal([signal, closing]) : closing;
   }
 
   async *#observe<T>(

@@ -20,6 +20,7 @@ import { touchCall, type TouchResponse } from "./calls/touch-call.ts";
 import { deleteCall, putCall, type WriteCall, type Writing } from "./calls/write-call.ts";
 import type { ClientLimits, ClientModules } from "./options.ts";
 import { interpretReading, type ReadResult } from "./responses/reading.ts";
+import { interpretTimedReading } from "./updating/keep-ttl.ts";
 import type { WriteResult } from "./responses/results.ts";
 import type { Call, Performed } from "./sending/call.ts";
 import type { CallRunner, ReadBody } from "./sending/call-runner.ts";
@@ -69,7 +70,7 @@ export class Requests {
       sharedStart: options[SHARED_START],
       session: options.session,
       batchable: this.#limits.autoBatch ? batchableRead(key, options, timeoutMs) : undefined,
-      interpret: interpretReading,
+      interpret: options[SHARED_START] === undefined ? interpretReading : interpretTimedReading,
     });
   }
 

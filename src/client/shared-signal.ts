@@ -2,8 +2,26 @@ import { setMaxListeners } from "node:events";
 
 /** Adds an abort listener, and disables Node.js's leak warning at 11 listeners: many calls may share one signal. */
 export function onAbort(signal: AbortSignal, listener: () => void): void {
-  setMaxListeners(0, signal);
+  try {
+    setMaxListeners(0, signal);
+  } catch {
+    // Node.js rejects a signal that is not its own, such as jsdom's, which has no such warning.
+  }
   signal.addEventListener("abort", listener, { once: true });
+}
+
+/** `AbortSignal.any`, which jsdom lacks before version 26, and since then has only for its own signals. */
+export function anySignal(signals: AbortSignal[]): AbortSignal {
+  if (typeof AbortSignal.any === "function" && signals.every((one) => one instanceof AbortSignal))
+    return AbortSignal.any(signals);
+  const combined = new AbortController();
+  const abort = (): void => {
+    for (const signal of signals) signal.removeEventListener("abort", abort);
+    combined.abort(signals.find(({ aborted }) => aborted)?.reason);
+  };
+  if (signals.some(({ aborted }) => aborted)) abort();
+  else for (const signal of signals) onAbort(signal, abort);
+  return combined.signal;
 }
 
 interface Group<T> {

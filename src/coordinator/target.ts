@@ -86,6 +86,9 @@ export function bucketFor(config: ClusterConfig, request: BucketRequest): Bucket
   if (request.wait !== undefined && !isFinal(config, FEATURES["wait-queues"].since)) {
     throw notFinal("writes can wait", "wait-queues");
   }
+  if (request.keepTtl === true && !isFinal(config, FEATURES["keep-ttl"].since)) {
+    throw notFinal("keepTtl is available", "keep-ttl");
+  }
   return properties;
 }
 

@@ -165,6 +165,9 @@ export interface ErrorData {
   readonly session?: string;
 }
 
+/** How a message says that its attempt had no effect. */
+export const NOTHING_WRITTEN = /; nothing was written/;
+
 /** Every expected failure, on nodes and in the client. Its code selects a row of {@link ERRORS}. */
 export class KvError extends Error {
   override readonly name = "KvError";
@@ -172,9 +175,19 @@ export class KvError extends Error {
   readonly data: ErrorData;
 
   constructor(code: ErrorCode, detail: string, data: ErrorData = {}, options?: ErrorOptions) {
-    super(detail, options);
+    // An error often repeats the message of its last attempt or step, which cannot speak for the earlier ones.
+    const isContradicted =
+      NOTHING_WRITTEN.test(detail) && (data.outcome ?? ERRORS[code].outcome) === "unknown";
+    super(isContradicted ? detail.split(NOTHING_WRITTEN).join("") : detail, options);
     this.code = code;
     this.data = data;
+  }
+
+  /** Also recognises the errors of another copy of this class: `quorate` and `quorate-client` each have one. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    if (Function.prototype[Symbol.hasInstance].call(this, value)) return true;
+    if (this !== KvError || !(value instanceof Error)) return false;
+    return value.name === "KvError" && "code" in value && "data" in value;
   }
 
   get status(): number {

@@ -29,8 +29,8 @@ export const KEY_OPERATIONS = {
   put: {
     method: "PUT",
     label: "write",
-    query: ["w", "timeout", "durability", "ttl", "wait", "lease", "restoreStart"],
-    batchQuery: ["w", "durability", "ttl", "lease", "restoreStart"],
+    query: ["w", "timeout", "durability", "ttl", "wait", "lease", "restoreStart", "keepTtl"],
+    batchQuery: ["w", "durability", "ttl", "lease", "restoreStart", "keepTtl"],
   },
   delete: {
     method: "DELETE",

@@ -77,6 +77,7 @@ export function batchableWrite(
       contentType,
       contentEncoding,
       ttl,
+      keepTtl: op === "put" && options.keepTtl === true ? true : undefined,
     }),
     valueIn: writtenIn,
   };

@@ -146,6 +146,8 @@ export interface PutOptions extends DeleteOptions {
   readonly contentEncoding?: string | undefined;
   /** Time to live in seconds, to the millisecond. Defaults to the bucket's. */
   readonly ttlSeconds?: number | undefined;
+  /** Keep the key's expiry, so that `ttlSeconds` applies only to a new key. Mode `strong` only, since 0.9.0. */
+  readonly keepTtl?: boolean | undefined;
 }
 
 type StrongWriteOptions = Omit<DeleteOptions, "w" | "durability" | "context">;
@@ -205,6 +207,6 @@ export interface UpdateOptions extends Omit<PutOptions, SetByUpdate> {
   readonly r?: QuorumChoice | undefined;
   /** Maximum number of read-merge-write rounds. Default 100. */
   readonly roundsMax?: number | undefined;
-  /** The new value expires when the old one would have, by this machine's clock. `ttlSeconds` then applies to a new key only. */
+  /** The new value expires when the old one would have. `ttlSeconds` then applies to a new key only. */
   readonly keepTtl?: boolean | undefined;
 }

@@ -19,7 +19,7 @@ interface ContentOptions {
   readonly writeId?: string | undefined;
 }
 
-const TEXT_TYPE = "text/plain; charset=utf-8";
+export const TEXT_TYPE = "text/plain; charset=utf-8";
 export const JSON_TYPE = "application/json";
 
 /**
@@ -70,7 +70,7 @@ function bytesOf(value: unknown): Uint8Array | undefined {
   if (ArrayBuffer.isView(value)) {
     return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
   }
-  return value instanceof ArrayBuffer ? new Uint8Array(value) : undefined;
+  return tagOf(value) === "ArrayBuffer" ? new Uint8Array(value as ArrayBuffer) : undefined;
 }
 
 /** Accepts objects and arrays only. A Map or a Promise would be serialised as `{}`, losing its content. */

@@ -35,9 +35,10 @@ export function putCall(key: Key, value: unknown, writing: Writing<PutOptions>):
   const { options } = writing;
   const wait = options.wait === true ? "" : undefined;
   const lease = options.lease === true ? "" : undefined;
+  const keepTtl = options.keepTtl === true ? "" : undefined;
   const contentEncoding = options.contentEncoding ?? undefined;
   const { body, contentType } = contentOf(value, options);
-  const call = writeCall(key, writing, { ttl: options.ttlSeconds, wait, lease });
+  const call = writeCall(key, writing, { ttl: options.ttlSeconds, keepTtl, wait, lease });
   call.method = "PUT";
   call.body = body;
   if (contentType !== undefined) call.headers["content-type"] = contentType;

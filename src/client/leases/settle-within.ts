@@ -1,5 +1,6 @@
 import type { ClientModules } from "../options.ts";
 import { TIMER_MS_MAX } from "../timer.ts";
+import { anySignal } from "../shared-signal.ts";
 
 /**
  * Waits until the promise settles, `ms` have passed or the signal aborts. It leaves no timer behind.
@@ -13,7 +14,7 @@ export async function settleWithin(
   const settled = new AbortController();
   const wake = (): void => settled.abort();
   promise.then(wake, wake);
-  const either = signal ? AbortSignal.any([signal, settled.signal]) : settled.signal;
+  const either = signal ? anySignal([signal, settled.signal]) : settled.signal;
   if (ms > 0 && !either.aborted) await sleep(Math.min(ms, TIMER_MS_MAX), either);
   return settled.signal.aborted;
 }

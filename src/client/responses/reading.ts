@@ -1,3 +1,4 @@
+import { isBytes } from "../arguments.ts";
 import { fromBase64 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { fieldsOf, textIn } from "../../core/encoding/json-fields.ts";
@@ -180,7 +181,7 @@ function siblingOf(item: unknown): Sibling | undefined {
   const value = typeof encoded === "string" ? fromBase64(encoded) : encoded;
   if (version === undefined || lastModified === undefined || writeId === undefined)
     return undefined;
-  if (value !== null && !(value instanceof Uint8Array)) return undefined;
+  if (value !== null && !isBytes(value)) return undefined;
   return readable({
     version,
     value,

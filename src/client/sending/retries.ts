@@ -1,5 +1,5 @@
 import { RETRY_HORIZON_MS } from "../../core/attempts/attempt.ts";
-import { hasCode, KvError } from "../../core/errors.ts";
+import { hasCode, KvError, NOTHING_WRITTEN } from "../../core/errors.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";
 import { gatewayWaitMs, isUserRateLimit, loopPauseMs } from "../responses/retry-after.ts";
 import {
@@ -353,7 +353,9 @@ export function finalError(
   const outcome = mayBeApplied && !coversAllAttempts ? "unknown" : error.outcome;
   return new KvError(
     error.code,
-    error.message,
+    outcome === "unknown"
+      ? error.message.replace(NOTHING_WRITTEN, "; an earlier attempt may have been applied")
+      : error.message,
     { ...error.data, ...(writeId !== undefined && { writeId }), outcome },
     { cause: error },
   );

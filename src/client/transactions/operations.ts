@@ -27,6 +27,8 @@ export interface OperationOptions {
   readonly contentEncoding?: string | undefined;
   /** Time to live in seconds; for an increment, only if it creates the counter. Defaults to the bucket's. */
   readonly ttlSeconds?: number | undefined;
+  /** Keep the key's expiry, so that `ttlSeconds` applies only to a new key. Since 0.9.0. */
+  readonly keepTtl?: boolean | undefined;
   /** The integer to add, which may be negative. Default 1. */
   readonly by?: number | undefined;
   /** The lowest result to allow. */
@@ -37,7 +39,7 @@ export interface OperationOptions {
 
 export const OPTION_NAMES = {
   check: ["bucket"],
-  put: ["bucket", "ifMatch", "ifAbsent", "contentType", "contentEncoding", "ttlSeconds"],
+  put: ["bucket", "ifMatch", "ifAbsent", "contentType", "contentEncoding", "ttlSeconds", "keepTtl"],
   delete: ["bucket", "ifMatch"],
   increment: ["bucket", "ifMatch", "by", "min", "max", "ttlSeconds"],
 } as const;
@@ -134,7 +136,12 @@ function storedOf(value: unknown, options: OperationOptions) {
 
 /** The later of two puts or deletes wins. Increments add up, unless that could hide that the first crosses a bound. */
 function merged(first: Write, second: Write): Write {
-  if (first.op !== "increment" && second.op !== "increment") return second;
+  if (first.op !== "increment" && second.op !== "increment") {
+    if (second.keepTtl !== true) return second;
+    // The expiry to keep is the one that the first write leaves. After a delete, the key is new.
+    const { ttlSeconds } = first.op === "put" ? first : second;
+    return { ...second, ttlSeconds, keepTtl: first.keepTtl };
+  }
   const [a, b] = [Number(first.by ?? 1), Number(second.by ?? 1)];
   const isAlike = (["op", "min", "max", "ttlSeconds"] as const).every(
     (name) => first[name] === second[name],
@@ -161,6 +168,7 @@ export function wireOperation({ check, write, ...address }: Operation): object {
     contentType: write?.contentType,
     contentEncoding: write?.contentEncoding ?? undefined,
     ttl: write?.ttlSeconds,
+    keepTtl: write?.keepTtl === true ? true : undefined,
     // JSON would turn NaN and Infinity into null, which hides them from the error message.
     by: write?.by?.toString(),
     min: write?.min?.toString(),

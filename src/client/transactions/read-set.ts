@@ -26,6 +26,12 @@ export class ReadSet {
     return [...this.#checks];
   }
 
+  /** Whether a read still waits for its response, once all code has run that waits for nothing else. */
+  async hasPending(): Promise<boolean> {
+    await afterPromiseJobs();
+    return this.#entries.size > this.#checks.length;
+  }
+
   async settled(): Promise<void> {
     await Promise.allSettled(this.#entries.values());
   }
@@ -54,9 +60,8 @@ export class ReadSet {
   }
 
   async #send(): Promise<readonly Entry[]> {
-    // A tick that is scheduled from a promise job runs after all other promise jobs, which may add reads.
-    await Promise.resolve();
-    await new Promise((resolve) => nextTick(resolve));
+    // Other promise jobs may add reads.
+    await afterPromiseJobs();
     const addresses = this.#next?.addresses ?? [];
     this.#next = undefined;
     try {
@@ -67,6 +72,12 @@ export class ReadSet {
       throw error;
     }
   }
+}
+
+/** A tick that is scheduled from a promise job runs after all other promise jobs. */
+async function afterPromiseJobs(): Promise<void> {
+  await Promise.resolve();
+  await new Promise((resolve) => nextTick(resolve));
 }
 
 /** A value that no replica has yet. */

@@ -28,6 +28,8 @@ import { Transaction } from "./transaction.ts";
 
 const CONTENDED_KEYS_MAX = 1_000;
 const OUT_OF_TIME = "the function took up the whole timeout; nothing was written";
+const READ_PENDING =
+  "the function of transact returned while a tx.get() was pending; nothing was written. Await every read: replace forEach(async …) with for…of or Promise.all";
 
 /** A key of the call's bucket, or of another one. */
 export type KeyInBucket = Key | { readonly bucket?: string | undefined; readonly key: Key };
@@ -185,7 +187,12 @@ export class Transactions {
     const reads = new ReadSet((keys) => this.#readInRound((last.keys = keys), limits));
     const send = (all: readonly Operation[]) =>
       commit(all, { ...limits, writeId: mintWriteId() }, runner).finally(() => (last.keys = all));
-    const running = (async () => work(new Transaction(operations, UNSCOPED, reads)))();
+    const running = (async () => {
+      const result = await work(new Transaction(operations, UNSCOPED, reads));
+      // The commit would lack the writes that depend on that read.
+      if (await reads.hasPending()) throw new TypeError(READ_PENDING);
+      return result;
+    })();
     const ended = await this.#settled(running, reads, { leftMs, ...limits }).finally(() =>
       operations.close(),
     );

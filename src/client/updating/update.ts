@@ -10,13 +10,14 @@ import {
   type PutOptions,
   type UpdateOptions,
 } from "../calls/call-options.ts";
-import type { Value } from "../calls/content.ts";
+import { isStream, streamBytes, TEXT_TYPE, type Value } from "../calls/content.ts";
 import { copyOfValue } from "../calls/copies.ts";
 import type { ClientModules } from "../options.ts";
 import { ContentionBackoff } from "./contention-backoff.ts";
 import { contentsOf, etagOf, type ReadResult } from "../responses/reading.ts";
 import type { WriteResult } from "../responses/results.ts";
 import { retryConflicts, type Deadline } from "./conflict-retries.ts";
+import { putKeepingTtl } from "./keep-ttl.ts";
 import { targetOf } from "../calls/target.ts";
 import type { CallRunner } from "../sending/call-runner.ts";
 import type { KeyQueue } from "../sending/key-queue.ts";
@@ -136,27 +137,23 @@ async function readAndWrite(
   if (merged === null && ifAbsent) return undefined;
   try {
     if (merged === null) return await calls.delete(key, { w, durability, ...seen, ...shared });
-    const { value, contentType } = merged;
-    const isKept = keepTtl === true && reading.kind !== "absent";
-    const ttlSeconds = isKept ? remainingTtlOf(reading) : write.ttlSeconds;
-    return await calls.put(key, value, {
-      ...write,
-      contentType,
-      ttlSeconds,
-      ...seen,
-      ifAbsent,
-      ...shared,
-    });
+    // The value may be put twice, but a stream can be read only once.
+    const value =
+      keepTtl === true && isStream(merged.value)
+        ? await waits.wait(streamBytes(merged.value), {
+            timeoutMs: leftMs(),
+            signal,
+            detail: OUT_OF_TIME,
+          })
+        : merged.value;
+    // A put that is given its write id would leave a string without a type.
+    const contentType = merged.contentType ?? (typeof value === "string" ? TEXT_TYPE : undefined);
+    const put = (ttl: PutOptions): Promise<WriteResult> =>
+      calls.put(key, value, { ...write, contentType, ...ttl, ...seen, ifAbsent, ...shared });
+    return await (keepTtl === true ? putKeepingTtl(reading, put) : put({}));
   } catch (error) {
     throw hasCode(error, "conditional-needs-strong-bucket") ? keepsLastWrite(bucket, error) : error;
   }
-}
-
-/** Of siblings, the one that expires last counts. A value that has expired since the read gets the shortest TTL. */
-function remainingTtlOf(reading: ReadResult): number | undefined {
-  const ends = contentsOf(reading).map(({ expiresAt }) => Date.parse(expiresAt ?? ""));
-  const remainingMs = Math.max(...ends) - Date.now();
-  return Number.isNaN(remainingMs) ? undefined : Math.max(1, remainingMs) / 1_000;
 }
 
 /** How the write refers to what was read: by a causal context, where the bucket has them, or by a condition. */

@@ -23,7 +23,7 @@ import { versionOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts
 import type { ForwardPlan } from "../rounds/forward-plan.ts";
 import { writeFailure } from "../rounds/replicate.ts";
 import { findEarlierAttempt, lockedOutcome, type Prepared } from "./prepared.ts";
-import { effectsOf, effectivePlan } from "./next-version.ts";
+import { effectsOf, effectivePlan, withKeptTtl } from "./next-version.ts";
 import {
   failureOf,
   markUnknown,
@@ -143,7 +143,11 @@ export class WriteBatch implements OperationBatch {
       member.outcome = otherAttemptFailure(plan, prepared) ?? quotaFailure(plan, live);
       if (member.outcome !== undefined) continue;
       const dot = { timestamp, latest: assigned.latest, actor };
-      const version = versionOf(effectivePlan(plan, live), dot, prepared.ballot);
+      const version = withKeptTtl(
+        versionOf(effectivePlan(plan, live), dot, prepared.ballot),
+        plan,
+        live,
+      );
       const recent = withNewestEntry(
         registerValue?.recent ?? EMPTY_BYTES,
         recentOf(timestamp, plan.identity),

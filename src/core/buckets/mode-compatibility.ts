@@ -14,6 +14,7 @@ export interface ModeChoices {
   readonly condition?: Condition | undefined;
   readonly update?: Update | undefined;
   readonly lease?: boolean | undefined;
+  readonly keepTtl?: boolean | undefined;
   readonly wait?: unknown;
   readonly restoreStart?: unknown;
 }
@@ -61,5 +62,9 @@ function rejectStrongChoices(bucket: BucketName, mode: Mode, choices: ModeChoice
   if (isConditional(choices.condition) || choices.lease === true) {
     const detail = `bucket '${bucket}' has mode ${mode}, which cannot check and write in one step`;
     throw new KvError("conditional-needs-strong-bucket", detail);
+  }
+  if (choices.keepTtl === true) {
+    const detail = `bucket '${bucket}' has mode ${mode}, in which a put does not see the current expiry, so it takes no 'keepTtl'; use a strong bucket: kv bucket create NAME --mode strong`;
+    throw new KvError("bucket-mode-unfit", detail);
   }
 }

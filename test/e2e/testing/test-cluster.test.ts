@@ -1,5 +1,6 @@
 // `quorate/testing` as it is bundled, because its worker thread exists only there.
 import { createRequire } from "node:module";
+import { runInNewContext } from "node:vm";
 import {
   afterAll,
   afterEach,
@@ -11,6 +12,7 @@ import {
   vi,
 } from "vitest";
 import type * as Client from "../../../src/client/client.ts";
+import { hasCode, KvError } from "../../../src/core/errors.ts";
 import type * as Testing from "../../../src/simulation/test-cluster/testing.ts";
 
 const require = createRequire(import.meta.url);
@@ -158,4 +160,111 @@ test("bad arguments, and calls after close, are rejected", async () => {
   await single.close();
   await single.close();
   await expect(single.reset()).rejects.toThrow("the test cluster is closed");
+});
+
+describe("keepTtl", () => {
+  const kept = { ...strong, keepTtl: true, ttlSeconds: 7_200 };
+  async function endOf(key: string, bucket = "strong"): Promise<number> {
+    const reading = await client.get(key, { bucket });
+    if (reading.kind !== "value") throw new Error(`${key} has no value`);
+    return Date.parse(reading.expiresAt ?? "");
+  }
+
+  test.each<[string, (key: string) => Promise<unknown>]>([
+    ["put", (key) => client.put(key, "2", kept)],
+    ["update", (key) => client.update(key, () => "2", kept)],
+    ["batch", (key) => client.batch([{ op: "put", key, value: "2", ...kept }])],
+    ["transact", (key) => client.transact((tx) => void tx.put(key, "2", kept))],
+  ])("in %s keeps an expiry or its absence, and gives a new key its TTL", async (_, write) => {
+    await client.put("hold", "1", { ...strong, ttlSeconds: 3_600 });
+    await client.put("lasting", "1", strong);
+    const end = await endOf("hold");
+    await cluster.advanceTime(HOUR_MS / 2);
+    await Promise.all(["hold", "lasting", "new"].map(write));
+    expect((await client.get("hold", strong)).text()).toBe("2");
+    expect([await endOf("hold"), await endOf("lasting")]).toEqual([end, NaN]);
+    expect(await endOf("new")).toBeGreaterThan(end);
+  });
+
+  test("keeps the TTL of the same transaction's earlier put", async () => {
+    const ttl = { ...strong, ttlSeconds: 600 };
+    await client.transaction().put("a", "1", ttl).put("b", "1", ttl).put("b", "2", kept).commit();
+    expect(await endOf("b")).toBe(await endOf("a"));
+  });
+
+  test("in an update of siblings follows the nodes' clock", async () => {
+    const bucket = "siblings";
+    await client.put("hold", "1", { bucket, ttlSeconds: 3_600 });
+    const end = await endOf("hold", bucket);
+    await cluster.advanceTime(HOUR_MS / 2);
+    await client.update("hold", () => "2", { bucket, keepTtl: true });
+    expect(Math.abs((await endOf("hold", bucket)) - end)).toBeLessThan(60_000);
+  });
+
+  test("is rejected in other modes, and with a lease", async () => {
+    for (const bucket of ["default", "siblings"]) {
+      await expect(client.put("k", "1", { ...kept, bucket })).rejects.toThrow("takes no 'keepTtl'");
+      const results = await client.batch([{ op: "put", key: "k", value: "1", ...kept, bucket }]);
+      expect(results).toMatchObject([{ error: { code: "bucket-mode-unfit" } }]);
+    }
+    await expect(client.put("k", "1", { ...kept, ifAbsent: true, lease: true })).rejects.toThrow(
+      "lease starts a new TTL",
+    );
+  });
+});
+
+test("another copy of the client recognises the errors, but a subclass does not claim them", async () => {
+  const error: unknown = await client.get("k", { bucket: "missing" }).catch((thrown) => thrown);
+  expect(Object.getPrototypeOf(error)).not.toBe(KvError.prototype);
+  expect([hasCode(error, "bucket-not-found"), error instanceof KvError]).toEqual([true, true]);
+  expect([
+    error instanceof class extends KvError {},
+    new Error("other") instanceof KvError,
+  ]).toEqual([false, false]);
+});
+
+test("an error with an unknown outcome does not say that nothing was written", async () => {
+  await cluster.stopNode("n2");
+  await cluster.stopNode("n3");
+  await using other = new KvClient({ endpoints: endpoints.slice(0, 1), attemptsMax: 1 });
+  await expect(other.put("k", "1", { writeId: "again", isRetry: true })).rejects.toMatchObject({
+    outcome: "unknown",
+    message: expect.not.stringContaining("nothing was written"),
+  });
+});
+
+test("locks, signals and bytes work with globals that are not those of Node.js, as under jsdom", async () => {
+  class Signal {
+    aborted = false;
+    reason: unknown;
+    readonly target = new EventTarget();
+    readonly addEventListener = this.target.addEventListener.bind(this.target);
+    readonly removeEventListener = this.target.removeEventListener.bind(this.target);
+    throwIfAborted(): void {
+      if (this.aborted) throw this.reason;
+    }
+  }
+  class Controller {
+    readonly signal = new Signal();
+    abort(reason: unknown = new Error("aborted")): void {
+      Object.assign(this.signal, { aborted: true, reason }).target.dispatchEvent(
+        new Event("abort"),
+      );
+    }
+  }
+  onTestFinished(() => void vi.unstubAllGlobals());
+  vi.stubGlobal("AbortSignal", Signal).stubGlobal("AbortController", Controller);
+  const controller = new AbortController();
+  const options = { ...strong, signal: controller.signal };
+  await client.put(
+    runInNewContext("new Uint8Array([107])"),
+    runInNewContext("new Uint8Array([49]).buffer"),
+    options,
+  );
+  expect((await client.get("k", options)).text()).toBe("1");
+  const lease = await client.lock("job", strong);
+  const waiting = client.lock("job", options);
+  controller.abort(new Error("gave up"));
+  await expect(waiting).rejects.toThrow("gave up");
+  expect(await lease.release()).toBe(true);
 });

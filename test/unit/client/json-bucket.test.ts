@@ -218,12 +218,43 @@ test("with keepTtl, update keeps an expiry or its absence, and ttlSeconds applie
   );
   while (reads.length > 0)
     await client.jsonBucket("b").update("k", () => 2, { keepTtl: true, ttlSeconds: 5 });
-  const [kept, ...others] = node.requests
+  const sent = node.requests
     .filter(({ method }) => method === "PUT")
-    .map(({ query }) => query.get("ttl"));
-  expect([Math.ceil(Number(kept) / 600), others]).toEqual([6, [null, "5"]]);
-  await expect(client.put("k", "v", { keepTtl: true } as never)).rejects.toThrow("keepTtl");
+    .map(({ query }) => [query.has("keepTtl"), query.get("ttl")]);
+  expect(sent).toEqual([
+    [true, null],
+    [false, null],
+    [false, "5"],
+  ]);
 });
+
+test.each([
+  ["parameter-invalid", false],
+  ["upgrade-incomplete", false],
+  ["upgrade-incomplete", true],
+] as const)(
+  "update sends the remaining time if keepTtl gets %s (after an unknown outcome: %s)",
+  async (code, isInDoubt) => {
+    const expiring = found("1", {
+      "kv-expires-at": new Date(Date.now() + 3_500_000).toISOString(),
+    });
+    const refusals = [
+      ...(isInDoubt ? [problem("write-unknown")] : []),
+      problem(code, { detail: "no keepTtl" }),
+    ];
+    const { node, client } = await connect(({ method }) =>
+      method === "GET" ? expiring : (refusals.shift() ?? WRITTEN),
+    );
+    await client.update("k", () => "2", { keepTtl: true });
+    const [first, last] = [node.requests[1], node.requests.at(-1)];
+    expect([last?.query.has("keepTtl"), Math.ceil(Number(last?.query.get("ttl")) / 600)]).toEqual([
+      false,
+      6,
+    ]);
+    expect(last?.headers["kv-write-id"] === first?.headers["kv-write-id"]).toBe(isInDoubt);
+    expect(last?.headers["content-type"]).toContain("text/plain");
+  },
+);
 
 test("putIfUnchanged is conditional for an absent entry too", async () => {
   const { node, client } = await connect(storesValues());

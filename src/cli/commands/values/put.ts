@@ -22,6 +22,7 @@ interface PutFlags extends WriteFlags {
   readonly contentType?: string;
   readonly ttl?: number;
   readonly ifAbsent?: boolean;
+  readonly keepTtl?: boolean;
   readonly lease?: boolean;
 }
 
@@ -54,6 +55,10 @@ export function addPut(program: KvCommand, shell: Shell): void {
       ttlSeconds,
     )
     .option(
+      "--keep-ttl",
+      "keep the key's expiry; --ttl then applies only to a new key (strong buckets)",
+    )
+    .option(
       "--lease",
       "with a condition and --ttl: take a lock, which no wall clock ends and bulk commands skip",
     )
@@ -76,7 +81,7 @@ export function addPut(program: KvCommand, shell: Shell): void {
       if (flags.lease === true) checkLease(flags);
       const value = await valueOf(arg, shell);
       await using client = await openClient(flags);
-      const content = { contentType, ttlSeconds: ttl, lease: flags.lease };
+      const content = { contentType, ttlSeconds: ttl, keepTtl: flags.keepTtl, lease: flags.lease };
       const options = { bucket, w, durability, context, ifMatch, ifAbsent, ...content };
       const limits = { timeoutMs: flags.timeout, signal: shell.signal };
       const written = await withWriteId(flags, (identity) =>

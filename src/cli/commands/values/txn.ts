@@ -110,7 +110,12 @@ function addTo(
   if (write?.kind === "delete") builder.delete(key, { bucket });
   else if (write?.kind === "put") {
     const { value, ...headers } = write.content;
-    builder.put(key, value, { bucket, ...headers, ttlSeconds: write.ttlSeconds });
+    builder.put(key, value, {
+      bucket,
+      ...headers,
+      ttlSeconds: write.ttlSeconds,
+      keepTtl: write.keepTtl,
+    });
   } else if (write !== undefined) {
     const { delta: by, min, max, ttlSeconds } = write;
     builder.increment(key, { bucket, by, min, max, ttlSeconds });

@@ -249,6 +249,21 @@ test("transact ends a function that hangs, and rejects conditions and late write
   expect(node.requests).toEqual([]);
 });
 
+test("transact writes nothing if its function returns while a read is pending", async () => {
+  const { kv, texts } = await open();
+  let late: Promise<unknown> | undefined;
+  const slip = kv.transact((tx) => {
+    tx.put("order", "1");
+    late = tx
+      .get("stock")
+      .then(() => tx.put("stock", "4"))
+      .catch(String);
+  });
+  await expect(slip).rejects.toThrow("while a tx.get() was pending");
+  expect(await late).toContain("has ended");
+  expect(await texts("order", "stock")).toEqual([undefined, undefined]);
+});
+
 test("concurrent reads of an ordered transact see the client's earlier writes in the first round", async () => {
   const { kv, set } = await open({ ordered: true });
   const writes = ["1", "2", "3"].map((value) => set("b", value));

@@ -34,14 +34,42 @@ describe("a bucket at its quota", () => {
   });
 
   test.each([
-    ["enlarges", put("b", "10000")],
-    ["creates", put("new", "1")],
-  ])("rejects all of a transaction that %s a key", async (_, growing) => {
+    ["enlarges", put("b", "1000123456")],
+    ["creates", put("new", "123")],
+  ])(
+    "rejects all of a transaction that %s a key by one byte more than it frees",
+    async (_, growing) => {
+      const { cluster, n1 } = await open(1);
+      for (const node of [n1, await cluster.coordinator()])
+        expect(await cluster.errorOf(transact(node, [remove("a"), growing]))).toMatchObject(
+          EXCEEDED,
+        );
+      expect(await cluster.run(readAll(n1, KEYS))).toEqual(["1000", "1000", "1000"]);
+    },
+  );
+
+  test.each([
+    ["enlarges a key", put("b", "100012345")],
+    ["creates a key", put("new", "12")],
+    ["creates a counter", add("new", 12)],
+  ])("commits a transaction that %s with the bytes that it frees", async (_, growing) => {
     const { cluster, n1 } = await open(1);
-    for (const node of [n1, await cluster.coordinator()])
-      expect(await cluster.errorOf(transact(node, [remove("a"), growing]))).toMatchObject(EXCEEDED);
-    expect(await cluster.run(readAll(n1, KEYS))).toEqual(["1000", "1000", "1000"]);
+    await cluster.run(transact(await cluster.coordinator(), [remove("a"), growing]));
+    expect(await cluster.run(readAll(n1, ["a"]))).toEqual([undefined]);
   });
+
+  test.each([(key: string) => put(key, "1000"), (key: string) => add(key, 1000)])(
+    "lets only one of three transactions use the bytes of the key that all delete (%#)",
+    async (create) => {
+      const { cluster, n1 } = await open(1);
+      const moves = ["x", "y", "z"].map((key) => transact(n1, [remove("a"), create(key)]));
+      const ends = await cluster.run(Promise.allSettled(moves));
+      expect(ends.filter(({ status }) => status === "rejected")).toMatchObject([
+        { reason: EXCEEDED },
+        { reason: EXCEEDED },
+      ]);
+    },
+  );
 
   test("gives the same advice if the key shrinks between the quota check and the lock", async () => {
     const { cluster, n1 } = await open(1);

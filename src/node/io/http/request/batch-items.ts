@@ -56,6 +56,7 @@ const QUERY_FORMS: Readonly<Record<string, string>> = {
   w: QUORUM_FORM,
   durability: "sync or async",
   ttl: "a number of seconds",
+  keepTtl: "true or false",
   lease: "true or false",
   restoreStart: "an integer",
   by: "an integer",
@@ -77,7 +78,7 @@ const ID_PREFIX_LENGTH_MAX = WRITE_ID_LENGTH_MAX - `:${BATCH_ITEMS_MAX - 1}`.len
 
 /**
  * Bounds the work of `JSON.parse`, which blocks the event loop, before the operations can be counted. Each `,`, `:`,
- * `[` and `{` outside a string begins a part. A put with every field has 33, so 64 per operation is ample.
+ * `[` and `{` outside a string begins a part. A put with every field has 35, so 64 per operation is ample.
  */
 const JSON_PARTS_MAX = 64 * BATCH_ITEMS_MAX;
 
@@ -173,6 +174,7 @@ export class BatchItemParser {
       durability: parameters.durability,
       restoreStart: parameters.restoreStart,
       ttlSeconds: parameters.ttlSeconds,
+      keepTtl: parameters.keepTtl,
       writeId: writeId === undefined ? undefined : parseWriteId(writeId),
       attempt: attempt ?? 1,
       sentAfter: this.#sentAfter,
@@ -261,7 +263,7 @@ function updateOf(
  * A field's value as the text of a query parameter. The pattern keeps out `&`, `=` and anything that needs escaping.
  */
 function queryValueOf(name: string, value: unknown): string {
-  const isBooleanOption = name === "lease" && typeof value === "boolean";
+  const isBooleanOption = (name === "lease" || name === "keepTtl") && typeof value === "boolean";
   const text = typeof value === "number" || isBooleanOption ? String(value) : value;
   if (typeof text === "string" && /^[a-z0-9.-]{1,24}$/.test(text)) return text;
   throw new KvError(

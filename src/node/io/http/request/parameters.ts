@@ -25,6 +25,8 @@ export interface Parameters {
   readonly timeoutMs: number | undefined;
   readonly durability: Durability | undefined;
   readonly ttlSeconds: number | undefined;
+  /** For a put: the key's value, if it has one, passes its expiry on. */
+  readonly keepTtl?: true | undefined;
   readonly restoreStart?: number | undefined;
   /** For a touch, the write that changes only a value's TTL: `ttl=none`. */
   readonly removesTtl: boolean;
@@ -175,6 +177,7 @@ function parametersOf(query: string, kind: RequestKind): Parameters {
     timeoutMs: parseTimeout(values.get("timeout")),
     durability: parseDurability(values.get("durability")),
     ttlSeconds: removesTtl ? undefined : parseTtl(values.get("ttl")),
+    keepTtl: parseKeepTtl(values),
     removesTtl,
     restoreStart: parseInteger("restoreStart", values.get("restoreStart")),
     increment: parseInteger("increment", values.get("increment")),
@@ -314,6 +317,14 @@ function parseLease(values: ReadonlyMap<string, string>): boolean {
   }
   if (parseTtl(values.get("ttl")) !== undefined) return true;
   throw new KvError("parameter-invalid", "lease needs a ttl, as in ?lease&ttl=10");
+}
+
+/** A lease must last for its whole `ttl`, so it cannot inherit an expiry. */
+function parseKeepTtl(values: ReadonlyMap<string, string>): true | undefined {
+  if (!parseSwitch("keepTtl", values.get("keepTtl"))) return undefined;
+  const other = ["lease", "wait"].find((name) => parseSwitch(name, values.get(name)));
+  if (other === undefined) return true;
+  throw new KvError("parameter-invalid", `${other} starts a new TTL: omit it or keepTtl`);
 }
 
 /** A prefix that is longer than any key is a mistake. */

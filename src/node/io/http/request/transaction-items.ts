@@ -17,7 +17,10 @@ const CHECK_FIELDS = ["op", ...KEY_FIELDS, "ifMatch", "ifNoneMatch"];
 /** The fields of each operation. They mean what they do in a batch, whose parser reads them. */
 const FIELDS: ReadonlyMap<unknown, readonly string[]> = new Map([
   ["check", CHECK_FIELDS],
-  ["put", [...CHECK_FIELDS, "value", "value64", "contentType", "contentEncoding", "ttl"]],
+  [
+    "put",
+    [...CHECK_FIELDS, "value", "value64", "contentType", "contentEncoding", "ttl", "keepTtl"],
+  ],
   ["delete", CHECK_FIELDS],
   ["increment", [...CHECK_FIELDS, "by", "min", "max", "ttl"]],
 ]);
@@ -98,8 +101,9 @@ function writeOf({
   content,
   update,
   ttlSeconds,
-}: Pick<WriteRequest, "content" | "ttlSeconds" | "update">): TransactionWrite {
-  if (content !== undefined) return { kind: "put", content, ttlSeconds };
+  keepTtl,
+}: Pick<WriteRequest, "content" | "keepTtl" | "ttlSeconds" | "update">): TransactionWrite {
+  if (content !== undefined) return { kind: "put", content, ttlSeconds, keepTtl };
   if (update?.kind !== "increment") return { kind: "delete" };
   return { kind: "increment", delta: update.delta, min: update.min, max: update.max, ttlSeconds };
 }

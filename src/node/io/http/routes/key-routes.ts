@@ -331,7 +331,7 @@ function preventProxyRetry<T>({ attempt }: WriteRequest, writing: Promise<T>): P
 function writeRequestOf(
   exchange: Exchange,
   { bucket, key }: KeyTarget,
-  { w, timeoutMs, durability, restoreStart, ttlSeconds, wait, lease }: Parameters,
+  { w, timeoutMs, durability, restoreStart, ttlSeconds, keepTtl, wait, lease }: Parameters,
 ): ParsedWrite {
   const { request, requestId, traceparent, span, user } = exchange;
   checkKvHeaders(request);
@@ -348,6 +348,7 @@ function writeRequestOf(
     durability,
     restoreStart,
     ttlSeconds,
+    keepTtl,
     writeId: writeIdOf(request),
     attempt: attemptOf(request),
     // The earliest time at which the client may have sent the request, and whether its arrival shows signs of a delay.
