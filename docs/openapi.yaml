@@ -1642,6 +1642,66 @@ paths:
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
         "503": { $ref: "#/components/responses/Problem503" }
+  /v1/pause/keys:
+    parameters:
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+      - $ref: "#/components/parameters/Timeout"
+    post:
+      operationId: trackTransactionKeys
+      tags: [operators]
+      summary: Report the keys that transactions use during a backup
+      description: |
+        Requires the role `operator`, and pauses nothing. Without `cursor`, it ends the transactions in flight, and the
+        members start to log such keys in memory, until a minute after the last request. A key is reported again until
+        its transaction has ended. Only a response without keys shows that no more are waiting.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                cursor: { type: string, description: From the previous response. }
+            example: {}
+      responses:
+        "200":
+          description: The next keys
+          headers:
+            KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+            Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+            traceparent: { $ref: "#/components/headers/traceparent" }
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [cursor, keys, uncovered]
+                additionalProperties: false
+                properties:
+                  cursor: { type: string }
+                  keys:
+                    type: array
+                    items:
+                      type: object
+                      required: [bucket, key64]
+                      properties:
+                        bucket: { type: string }
+                        key64: { type: string, description: In base64url. }
+                  uncovered:
+                    type: array
+                    items: { type: string }
+                    description: The strong buckets of which keys may be missing, because too few replicas have reported.
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "413": { $ref: "#/components/responses/Problem413" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/mirrors:
     parameters:
       - $ref: "#/components/parameters/MirrorTimeout"
@@ -1798,6 +1858,69 @@ paths:
         page fails with `mirror-refused` if this site has keys, and the writable peer is not the site that they came from.
       responses:
         "200": { $ref: "#/components/responses/MirrorDifferences" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "424": { $ref: "#/components/responses/Problem424" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
+  /v1/mirrors/{bucket}/recent:
+    parameters:
+      - $ref: "#/components/parameters/Bucket"
+      - $ref: "#/components/parameters/AfterKey"
+      - $ref: "#/components/parameters/SinceTime"
+      - $ref: "#/components/parameters/MirrorTimeout"
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+    get:
+      operationId: listRecentMirrorKeys
+      tags: [mirrors]
+      summary: List the recently written or deleted keys in one page of a strong bucket
+      description: Requires the role `operator`. Only a diverged source contacts its peer. Other modes have no such keys.
+      responses:
+        "200":
+          description: The keys, in byte order
+          headers:
+            KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+            Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+            traceparent: { $ref: "#/components/headers/traceparent" }
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [keys, next]
+                additionalProperties: false
+                properties:
+                  next: { type: [string, "null"], description: The `after` of the next page. }
+                  keys:
+                    type: array
+                    items:
+                      type: object
+                      required: [keyBase64, writtenAtMs, writeId, deleted]
+                      properties:
+                        keyBase64: { type: string }
+                        writtenAtMs: { type: integer }
+                        writeId: { type: string }
+                        deleted: { type: boolean }
+                        writes:
+                          type: array
+                          description: At a diverged source, the key's latest writes.
+                          items:
+                            type: object
+                            required: [id, atPeer]
+                            properties:
+                              id:
+                                { type: string, description: Equal for all keys of a transaction. }
+                              atPeer:
+                                { type: [boolean, "null"], description: Null if it is unknown. }
         "400": { $ref: "#/components/responses/Problem400" }
         "401": { $ref: "#/components/responses/Problem401" }
         "403": { $ref: "#/components/responses/Problem403" }
@@ -2182,6 +2305,12 @@ components:
       description: The `next` of the previous page, a key in unpadded base64url.
       schema: { type: string, pattern: "^[A-Za-z0-9_-]+$" }
       example: aw
+    SinceTime:
+      name: since
+      in: query
+      description: A time in Unix milliseconds.
+      schema: { type: integer, minimum: 0 }
+      example: 0
     MirrorTimeout:
       name: timeout
       in: query

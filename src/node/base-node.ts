@@ -52,6 +52,7 @@ export abstract class BaseNode {
       // A prompt peer is one that the failure detector expects to respond immediately.
       isPrompt: (node) => node === environment.self || membership.isAtLeast(node, "prompt"),
       member: parts.pauseMember,
+      nodeInfoOf: (node) => membership.nodeInfoOf(node),
       transport: membership.transport,
     });
     this.#joinCheck = new JoinCheck({

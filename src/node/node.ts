@@ -491,7 +491,8 @@ function createPauseMember(
   { intents }: Maintenance,
 ): PauseMember {
   const isInSync = (partition: number): boolean => persistent.ownership.resync.isInSync(partition);
-  return new PauseMember({ ...environment, intents, isInSync, pause: requests.sequencer.pause });
+  const [{ intentLog }, { pause }] = [persistent.store, requests.sequencer];
+  return new PauseMember({ ...environment, intentLog, intents, isInSync, pause });
 }
 
 function createConfigurationChanges(

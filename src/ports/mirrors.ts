@@ -1,7 +1,10 @@
+import type { HlcTimestamp } from "../core/hlc.ts";
 import type { BucketName, Key } from "../core/ids.ts";
+import type { ReplicatedWrite } from "../core/mirror/replicated-writes.ts";
 import type { PeerBucket } from "../core/mirror/site-messages.ts";
 import type { MirrorAction, MirrorStatus, PromotionAction } from "../core/mirror/status.ts";
 import type { KvRecord } from "../core/version/record.ts";
+import type { Version } from "../core/version/version.ts";
 
 // A mirror replicates a bucket asynchronously between two clusters, called sites. The other site is the "peer" here.
 // `Mirrors` is what the HTTP API calls, and `MirrorLink` is how a node reaches the other site. See docs/design/015-mirrors.md.
@@ -47,6 +50,15 @@ export interface MirrorComparison {
   readonly next: Key | undefined;
 }
 
+export interface RecentKeys extends Pick<MirrorComparison, "next"> {
+  readonly keys: readonly {
+    readonly key: Key;
+    readonly version: Version;
+    /** Only at a diverged source. */
+    readonly writes: readonly ReplicatedWrite[] | undefined;
+  }[];
+}
+
 /** The mirrors of this cluster. Methods that take a bucket throw KvError `mirror-not-found` if it has none. */
 export interface Mirrors {
   /**
@@ -70,6 +82,8 @@ export interface Mirrors {
   remove(bucket: BucketName): Promise<void>;
   /** Compares one page of keys with the peer's. */
   compare(bucket: BucketName, after: Key | undefined): Promise<MirrorComparison>;
+  /** Those of one page of `strong` keys that were written or deleted since this time. Only a diverged source needs its peer. */
+  recent(bucket: BucketName, since: HlcTimestamp, after: Key | undefined): Promise<RecentKeys>;
   /**
    * Responds to the peer's `MirrorLink`. It changes nothing, so a reader of the bucket may call it.
    * @param mayRead selects the other buckets that the response may name

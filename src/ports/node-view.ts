@@ -3,6 +3,7 @@ import type { CredentialStatus } from "../core/access/credential-status.ts";
 import type { BucketProperties } from "../core/buckets/bucket.ts";
 import type { ScarceResource, DiskShortfall } from "../core/limits/free-space.ts";
 import type { BucketName, NodeId } from "../core/ids.ts";
+import type { RecordKey } from "../core/record-key.ts";
 import type { Report } from "../core/messages/report.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import { LATE_PEER } from "../core/membership/failure-detector.ts";
@@ -205,6 +206,17 @@ export interface Pauses {
   pause(): Promise<Paused>;
   /** Ends the pause early. @throws KvError `upgrade-incomplete` */
   resume(): Promise<void>;
+  /** Makes the members log the keys that transactions use, and ends those in flight. @param id unique */
+  trackKeys(id: string): Promise<UsedKeys>;
+  /** The next keys of those logs. A key is repeated until its transaction has ended. @throws KvError `request-invalid` */
+  usedKeys(cursor: string): Promise<UsedKeys>;
+}
+
+export interface UsedKeys {
+  readonly cursor: string;
+  readonly keys: readonly RecordKey[];
+  /** The `strong` buckets of which keys may be missing. */
+  readonly uncovered: readonly BucketName[];
 }
 
 export interface Paused {

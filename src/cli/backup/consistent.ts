@@ -16,10 +16,10 @@ import type { BucketCopier } from "./copy-bucket.ts";
 import type { BucketCopy, Consistency } from "./manifest.ts";
 import type { PauseClient } from "./pause-client.ts";
 
-const PAUSES_MAX = 8;
-const ROUNDS_MAX = 8;
+export const PAUSES_MAX = 8;
+export const ROUNDS_MAX = 8;
 /** The members refuse a new pause for as long as the last one took. */
-const BETWEEN_PAUSES_MS = 1_000;
+export const BETWEEN_PAUSES_MS = 1_000;
 
 export interface ConsistentModules extends Pick<PauseClient, "pause" | "resume"> {
   readonly sleep: (ms: number) => Promise<void>;

@@ -2,10 +2,18 @@ import { completeReadQuorum } from "../../client/calls/bucket-calls.ts";
 import { keyBytes } from "../../client/calls/target.ts";
 import { isLeftOutOfCopies } from "../../client/prefix/spare-leases.ts";
 import { setImmediate } from "node:timers/promises";
-import type { Bucket, ChangedValue, ChangesPage, KeyValue, KvClient } from "../../client/client.ts";
+import type {
+  Bucket,
+  ChangedValue,
+  ChangesPage,
+  KeyValue,
+  KvClient,
+  ReadResult,
+} from "../../client/client.ts";
 import { base64url } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
+import { ordered } from "../rows/ordered.ts";
 import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
 import type { Content, Row } from "../rows/row.ts";
 import type { BackupWriter } from "./backup-writer.ts";
@@ -17,6 +25,10 @@ import { RowNumbers } from "./row-numbers.ts";
 /** How long to try to catch up with a change feed before giving up. */
 const CATCH_UP_MS_MAX = 15 * 60_000;
 const PROBE_MS = 1_000;
+const CONCURRENT_READS = 128;
+
+/** A linearizable read of a `strong` key. */
+export type ReadKey = (bucket: string, key: Uint8Array) => Promise<ReadResult>;
 
 export interface CopyModules {
   readonly client: Pick<KvClient, "list" | "changesPage">;
@@ -106,6 +118,23 @@ export class BucketCopier {
     await this.#modules.writer.begin({ bucket: this.#bucket.name, isNews: true });
     for (const change of changes) await this.#add(change.key, contentsOf(change));
     this.#cursor = cursor;
+  }
+
+  /** Brings the whole copy up to date. */
+  async refresh(): Promise<void> {
+    if (this.#cursor === undefined) await this.#list();
+    await this.finish();
+  }
+
+  /** Adds the current state of these keys, given in base64url. The cursor stays, so the next increment repeats them. */
+  async reread(keys: Iterable<string>, read: ReadKey): Promise<void> {
+    const bucket = this.#bucket.name;
+    await this.#modules.writer.begin({ bucket, isNews: true });
+    const rows = ordered(keys, CONCURRENT_READS, async (text) => {
+      const key = Buffer.from(text, "base64url");
+      return { key, contents: contentsOf(await read(bucket, key)) };
+    });
+    for await (const { key, contents } of rows) await this.#add(key, contents);
   }
 
   async #finish(): Promise<void> {
@@ -200,7 +229,7 @@ async function* readAhead<Page>(pages: AsyncIterator<Page>): AsyncGenerator<Page
 
 const DELETED: Content = { value: null, contentType: undefined, contentEncoding: undefined };
 
-function contentsOf(stored: KeyValue | ChangedValue): readonly Content[] {
+function contentsOf(stored: KeyValue | ChangedValue | ReadResult): readonly Content[] {
   switch (stored.kind) {
     case "absent":
       return [DELETED];

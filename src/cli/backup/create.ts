@@ -10,7 +10,7 @@ import type { Sink } from "../rows/sink.ts";
 import { BackupWriter } from "./backup-writer.ts";
 import type { Chain } from "./chain.ts";
 import { checkBuckets, copyConsistently, type ConsistentModules } from "./consistent.ts";
-import { BucketCopier, type Copied } from "./copy-bucket.ts";
+import { BucketCopier, type Copied, type ReadKey } from "./copy-bucket.ts";
 import {
   COMPLETE_FORMAT,
   FORMAT,
@@ -20,9 +20,12 @@ import {
   type MirrorPoint,
   type Needed,
   type TokenFloor,
+  type TransactionVerdict,
 } from "./manifest.ts";
 import { mirrorPointOf, UNKNOWN_FROM } from "./mirror-points.ts";
 import type { NodeTime } from "./node-time.ts";
+import { completeTransactions, type TransactionModules } from "./transactions/complete.ts";
+import { KeyTracker, type TrackedKeys } from "./transactions/key-tracker.ts";
 import type { FindDeleted } from "./unidentified-keys.ts";
 
 export interface CreateModules {
@@ -33,6 +36,8 @@ export interface CreateModules {
   readonly mirrors: () => Promise<readonly MirrorStatus[]>;
   /** Set for a consistent backup. */
   readonly consistent?: ConsistentModules | undefined;
+  /** Set for any other backup. */
+  readonly transactions?: TransactionModules | undefined;
   readonly findDeleted?: FindDeleted | undefined;
   readonly signal: AbortSignal;
   readonly onRow: () => void;
@@ -56,11 +61,13 @@ export async function createBackup(
 ): Promise<Omit<Manifest, "blocks"> & { readonly bytes: number }> {
   const { sink, time, onNote } = modules;
   const writer = new BackupWriter(sink);
-  const copying = new Copying(earlier, { ...modules, writer });
+  await using tracker = modules.transactions && new KeyTracker(modules.transactions);
+  const copying = new Copying(earlier, { ...modules, tracker, writer });
   // Fails before the copy if the cluster cannot pause, or the user may not.
   await modules.consistent?.resume();
   const consistent = modules.consistent && (await copyConsistently(copying, modules.consistent));
   if (consistent === undefined) await copying.catchUp();
+  const transactions = await copying.completeTransactions();
   const { copies, listedMs, mirrors } = copying;
   for (const copy of earlier === undefined ? [] : copies) {
     const cursor = earlier && cursorIn(earlier, copy.properties.name);
@@ -92,6 +99,7 @@ export async function createBackup(
     to: new Date(await time.after()).toISOString(),
     tokens: hasTokens ? await modules.tokenFloor() : undefined,
     consistent,
+    transactions,
     omitted: omitted.length > 0 ? omitted : undefined,
     needs: neededBy(copies, earlier),
     buckets: copies.map(({ properties, copied: { isWhole, cursor, rows } }) => ({
@@ -105,7 +113,10 @@ export async function createBackup(
   return { ...about, bytes: await writer.finish(about) };
 }
 
-type CopyingModules = CreateModules & { readonly writer: BackupWriter };
+type CopyingModules = CreateModules & {
+  readonly tracker: KeyTracker | undefined;
+  readonly writer: BackupWriter;
+};
 
 /** Copies the buckets one by one, and then the changes made to them in the meantime. */
 class Copying {
@@ -118,6 +129,7 @@ class Copying {
   readonly #modules: CopyingModules;
   readonly #copiers = new Map<string, BucketCopier>();
   #buckets: readonly Bucket[] = [];
+  #isTracking = false;
 
   constructor(earlier: Chain | undefined, modules: CopyingModules) {
     this.#earlier = earlier;
@@ -129,6 +141,12 @@ class Copying {
       const copier = this.copierOf(properties.name);
       return copier === undefined ? [] : [{ properties, copied: copier.copied }];
     });
+  }
+
+  get #strong(): readonly string[] {
+    return this.#buckets
+      .filter(({ name, mode }) => mode === "strong" && this.#copiers.has(name))
+      .map(({ name }) => name);
   }
 
   copierOf(bucket: string): BucketCopier | undefined {
@@ -144,6 +162,63 @@ class Copying {
     const mirrors = await this.#modules.mirrors();
     this.mirrors = new Map(mirrors.map((each) => [each.bucket, mirrorPointOf(each)]));
     for (const bucket of this.#buckets) await this.#attempt(bucket, (copier) => copier.finish());
+    this.#checkNotEmpty();
+  }
+
+  /** To be called last. @returns undefined if there is nothing to complete */
+  async completeTransactions(): Promise<TransactionVerdict | undefined> {
+    const { tracker, transactions } = this.#modules;
+    if (tracker === undefined || transactions === undefined || this.#strong.length === 0)
+      return undefined;
+    const reason =
+      (await completeTransactions(this, { ...transactions, tracker })) ?? this.#missingParts();
+    this.#checkNotEmpty();
+    return reason === undefined ? { whole: true } : { whole: false, reason };
+  }
+
+  async reread(keys: TrackedKeys, read: ReadKey): Promise<void> {
+    if ([...keys.keys()].some((name) => !this.#copiers.has(name) && !this.omitted.has(name))) {
+      const known = new Set(this.#copiers.keys());
+      await this.#copyNewBuckets();
+      for (const bucket of this.#buckets.filter(({ name }) => !known.has(name)))
+        await this.#attempt(bucket, (copier) => copier.finish());
+    }
+    for (const [name, ofBucket] of keys) {
+      try {
+        await this.copierOf(name)?.reread(ofBucket, read);
+      } catch (error) {
+        // A bucket that has become unavailable keeps its copy.
+        if (!hasCode(error, "bucket-not-found")) throw error;
+        await this.#leaveOut(name, error);
+      }
+    }
+  }
+
+  async recopy(): Promise<void> {
+    await this.#modules.onNote(
+      "the tracking of transactions was interrupted, so the strong buckets are read again",
+    );
+    await this.#copyNewBuckets();
+    for (const bucket of this.#buckets)
+      await this.#attempt(bucket, (copier) =>
+        bucket.mode === "strong" ? copier.refresh() : copier.finish(),
+      );
+  }
+
+  /** Why no read at this site can supply all parts of a transaction. */
+  #missingParts(): string | undefined {
+    const lacking = this.#buckets.find(
+      ({ name, mode }) => mode === "strong" && this.omitted.has(name),
+    );
+    if (lacking !== undefined) return `it lacks their writes to '${lacking.name}'`;
+    const target = this.#strong.find((name) => this.mirrors.get(name)?.role === "target");
+    return (
+      target &&
+      `'${target}' is a mirror's target, which receives each key separately; take the backup at the source`
+    );
+  }
+
+  #checkNotEmpty(): void {
     const [failure] = this.omitted.values();
     if (failure !== undefined && this.copies.length === 0) throw failure;
   }
@@ -159,6 +234,10 @@ class Copying {
         ({ name }) => !this.#copiers.has(name) && !this.omitted.has(name),
       );
       if (added.length === 0) return;
+      if (!this.#isTracking && added.some(({ mode }) => mode === "strong")) {
+        this.#isTracking = true;
+        await this.#modules.tracker?.start();
+      }
       for (const bucket of added) {
         this.#copiers.set(bucket.name, new BucketCopier(bucket, this.#modules));
         const since = this.#earlier && cursorIn(this.#earlier, bucket.name);
@@ -169,7 +248,6 @@ class Copying {
 
   /** Leaves the bucket out if it was removed or is unavailable. */
   async #attempt({ name }: Bucket, work: (copier: BucketCopier) => Promise<void>): Promise<void> {
-    const { onNote, writer } = this.#modules;
     const copier = this.#copiers.get(name);
     if (copier === undefined) return;
     try {
@@ -177,13 +255,18 @@ class Copying {
       if ([...this.omitted.values()].some(isTransient)) await copier.probe();
       await work(copier);
     } catch (error) {
-      if (isBucketUnavailable(error)) this.omitted.set(name, error);
-      else if (hasCode(error, "bucket-not-found"))
-        await onNote(`bucket '${name}' was removed during the backup, and is left out`);
-      else throw error;
-      this.#copiers.delete(name);
-      await writer.forget(name);
+      await this.#leaveOut(name, error);
     }
+  }
+
+  async #leaveOut(name: string, error: unknown): Promise<void> {
+    const { onNote, writer } = this.#modules;
+    if (isBucketUnavailable(error)) this.omitted.set(name, error);
+    else if (hasCode(error, "bucket-not-found"))
+      await onNote(`bucket '${name}' was removed during the backup, and is left out`);
+    else throw error;
+    this.#copiers.delete(name);
+    await writer.forget(name);
   }
 }
 

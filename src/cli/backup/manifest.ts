@@ -32,8 +32,15 @@ export interface Manifest {
   readonly tokens?: TokenFloor | undefined;
   /** Set by `--consistent`. Earlier releases ignore it. */
   readonly consistent?: Consistency | undefined;
+  /** Absent with `consistent`, without a strong bucket, and up to release 0.8.0: use `verdictOf`. */
+  readonly transactions?: TransactionVerdict | undefined;
   readonly blocks: readonly Block[];
 }
+
+/** Whether the backup has each transaction in full or not at all. */
+export type TransactionVerdict =
+  | { readonly whole: true }
+  | { readonly whole: false; readonly reason: string };
 
 /** These buckets have the state of one moment, and so no part of a transaction without the rest. */
 export interface Consistency {

@@ -6,6 +6,7 @@ import { hasCode } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 
 const TIMEOUT_MS = 3_000;
+const KEYS_TIMEOUT_MS = 10_000;
 
 /** The response to `POST /v1/pause`. */
 export interface Pause {
@@ -15,6 +16,14 @@ export interface Pause {
   readonly clockErrorMs: number;
   /** The `strong` buckets, except those that a mirror writes. */
   readonly buckets: readonly string[];
+}
+
+/** The response to `POST /v1/pause/keys`. */
+export interface UsedKeysPage {
+  readonly cursor: string;
+  readonly keys: readonly { readonly bucket: string; readonly key64: string }[];
+  /** The buckets of which keys may be missing. */
+  readonly uncovered: readonly string[];
 }
 
 /** `/v1/pause`, which is not part of the client's interface. */
@@ -29,6 +38,25 @@ export class PauseClient {
 
   pause(): Promise<Pause> {
     return this.#send<Pause>("POST", (response) => interpretObject(response, "at"), this.#signal);
+  }
+
+  /** A failure is not retried: the members that are up have paused all the same. @returns whether it succeeded */
+  tryPause(): Promise<boolean> {
+    return this.#send("POST", ({ status }) => ({ value: status === 200 }), this.#signal).catch(
+      () => false,
+    );
+  }
+
+  /** The keys that transactions have used since the cursor. Without one, it starts the tracking. */
+  usedKeys(cursor: string | undefined): Promise<UsedKeysPage> {
+    const call: ConfigCall<UsedKeysPage> = {
+      method: "POST",
+      target: "/v1/pause/keys",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ cursor }),
+      interpret: (response) => interpretObject(response, "keys"),
+    };
+    return this.#client[IDEMPOTENT](call, { timeoutMs: KEYS_TIMEOUT_MS, signal: this.#signal });
   }
 
   /** It is sent even after Ctrl-C. */

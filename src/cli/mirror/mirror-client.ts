@@ -4,6 +4,7 @@ import type { KvClient } from "../../client/client.ts";
 import { refusalOf } from "../../client/responses/response.ts";
 import { hasCode } from "../../core/errors.ts";
 import { parseBucketName } from "../../core/ids.ts";
+import type { ReplicatedWrite } from "../../core/mirror/replicated-writes.ts";
 import type { PeerBucket } from "../../core/mirror/site-messages.ts";
 import type {
   MirrorAction,
@@ -15,6 +16,8 @@ import type { ClusterUsage } from "../../core/usage/cluster-usage.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { usageIfAvailable } from "../status/usage.ts";
+
+const MODES_TIMEOUT_MS = 1_000;
 
 export interface ComparedVersion {
   readonly timestamp: number;
@@ -45,6 +48,16 @@ export interface ComparedPage {
   /** In base64url; null at the end. */
   readonly next: string | null;
   readonly differences: readonly Difference[];
+}
+
+export interface RecentKey extends Pick<ComparedVersion, "writtenAtMs" | "writeId" | "deleted"> {
+  readonly keyBase64: string;
+  /** Only at a diverged source. */
+  readonly writes?: readonly ReplicatedWrite[];
+}
+
+export interface RecentPage extends Pick<ComparedPage, "next"> {
+  readonly keys: readonly RecentKey[];
 }
 
 interface MirrorList {
@@ -88,6 +101,14 @@ export class MirrorClient {
     return (await this.#client.buckets(this.#options)).buckets.map(({ name }) => name);
   }
 
+  /** True if it is not known in time, because a failover must not wait for it. */
+  mayBeStrong(names: readonly string[]): Promise<boolean> {
+    return this.#client.buckets({ ...this.#options, timeoutMs: MODES_TIMEOUT_MS }).then(
+      ({ buckets }) => buckets.some(({ name, mode }) => mode === "strong" && names.includes(name)),
+      () => true,
+    );
+  }
+
   usage(): Promise<ClusterUsage | undefined> {
     return usageIfAvailable(this.#client, this.#options);
   }
@@ -101,6 +122,18 @@ export class MirrorClient {
   compare(bucket: string, after: string | null): Promise<ComparedPage> {
     const query = after === null ? "" : `?after=${after}`;
     return this.#send(getCall(`${pathOf(bucket)}/differences${query}`, "differences"));
+  }
+
+  async recent(bucket: string, sinceMs: number, after: string | null): Promise<RecentPage> {
+    const target = `${pathOf(bucket)}/recent?since=${sinceMs}${after === null ? "" : `&after=${after}`}`;
+    try {
+      return await this.#send<RecentPage>(getCall(target, "keys"));
+    } catch (error) {
+      // An earlier release takes the rest of the path for a part of the bucket's name.
+      if (!hasCode(error, "bucket-name-invalid", "parameter-invalid")) throw error;
+      const cause = "the endpoint is a node with a release before 0.9.0";
+      throw new CliError(EXIT.conflict, cause, "Pass an upgraded node with -e.");
+    }
   }
 
   apply(bucket: string, action: MirrorAction): Promise<MirrorStatus> {

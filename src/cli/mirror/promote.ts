@@ -89,7 +89,11 @@ export async function forcePromotion(
   const skew =
     offsetMs === undefined ? "" : ` At the last contact, ${promotionRiskText(offsetMs)}.`;
   if (!isConfirmed)
-    throw new CliError(EXIT.usage, riskText(before) + skew, "To confirm, add --yes.");
+    throw new CliError(
+      EXIT.usage,
+      riskText(before) + skew + (await splitText(context)),
+      "To confirm, add --yes.",
+    );
   const statuses = await client.applyTogether(buckets, { action: "promote", force: true });
   // The others are sources whose peer follows them, or that no peer has followed yet.
   const forced = statuses.filter(({ state, epoch }) => state === "waiting" && epoch > 0);
@@ -97,7 +101,7 @@ export async function forcePromotion(
     await output.note(ALREADY_SOURCE);
     return statuses;
   }
-  await output.warn(riskText(forced) + skew);
+  await output.warn(riskText(forced) + skew + (await splitText(context)));
   await output.note(
     `when the other site is back, run there: kv mirror reseed ${selection} --save FILE --yes\n` +
       `if it has lost its data, run there instead: kv mirror add ${selection} --from URLS`,
@@ -120,6 +124,11 @@ async function warnOfSite(
   const names = [...new Set([...local, ...(peer ?? []).map(({ bucket }) => bucket)])];
   for (const note of [...unmirroredNotes(names, mirrors), ...fullBucketNotes(fullBuckets(usage))])
     await output.warn(note);
+}
+
+async function splitText({ buckets, client, selection }: MirrorContext): Promise<string> {
+  if (!(await client.mayBeStrong(buckets))) return "";
+  return ` This site may have only part of a recent transaction. Before clients write here, list the keys at risk with \`kv mirror promote ${selection} --list-at-risk\`.`;
 }
 
 function riskText(statuses: readonly MirrorStatus[]): string {

@@ -6,14 +6,16 @@ import { CliError, EXIT, Interrupted } from "../exit-code.ts";
 import { errorLine } from "../output/output.ts";
 import { openSink, PART_SUFFIX } from "../rows/sink.ts";
 import { bucketsText, forEachBucket, type MirrorContext } from "./context.ts";
-import type { ComparedPage } from "./mirror-client.ts";
+import type { ComparedPage, Difference } from "./mirror-client.ts";
 import { savedKindOf, savedLine, KINDS, type SavedKind } from "./saved-key.ts";
+import { reportSplits } from "./split-transactions.ts";
 import { isCopying, waitForCopy } from "./wait.ts";
 
 /** How long a reseed without `--yes` compares keys before it reports what it has found so far. */
 const PREVIEW_MS = 10_000;
 
 type Counts = Record<SavedKind, number>;
+type Save = (kind: SavedKind, difference: Difference) => Promise<void>;
 
 interface Reseeded extends MirrorStatus {
   /** The keys in the file; null if the copy was already in progress. */
@@ -104,11 +106,12 @@ async function freezeAndSave(
       readOnly.push(bucket);
       return status;
     });
+    const splitsOf = await reportSplits(statuses, context);
     for (const status of statuses) {
-      frozen.set(
-        status.bucket,
-        await compare(status, context, { write: (line) => sink.write(line) }),
-      );
+      const { bucket } = status;
+      const save: Save = (kind, difference) =>
+        sink.write(savedLine(bucket, kind, difference, splitsOf(bucket, difference.keyBase64)));
+      frozen.set(bucket, await compare(status, context, { save }));
       checkAbsent(file, status);
     }
     await sink.commit();
@@ -129,7 +132,7 @@ async function freezeAndSave(
 async function compare(
   status: MirrorStatus,
   { client, output }: MirrorContext,
-  { write, until = Infinity }: { write?: (line: string) => Promise<void>; until?: number },
+  { save, until = Infinity }: { save?: Save; until?: number },
 ): Promise<Frozen> {
   const { bucket } = status;
   const saved = {
@@ -149,7 +152,7 @@ async function compare(
       const kind = savedKindOf(difference, status);
       if (kind === undefined) continue;
       saved[kind] += 1;
-      await write?.(savedLine(bucket, kind, difference));
+      await save?.(kind, difference);
     }
     after = page.next;
   } while (after !== null && performance.now() < until);

@@ -40,11 +40,16 @@ export function savedKindOf(
 }
 
 /** One line of the file. Its `row` is in the format of `kv import`. */
-export function savedLine(bucket: string, kind: SavedKind, difference: Difference): string {
+export function savedLine(
+  bucket: string,
+  kind: SavedKind,
+  difference: Difference,
+  splitTransactions?: readonly object[],
+): string {
   const { local, peer } = difference;
   const contents = (kind === "peer-only" ? peer : local).map(contentOf);
   const row: unknown = JSON.parse(rowText({ bucket, key: differenceKey(difference), contents }));
-  return `${JSON.stringify({ kind, row, local, peer })}\n`;
+  return `${JSON.stringify({ kind, row, local, peer, splitTransactions })}\n`;
 }
 
 /**

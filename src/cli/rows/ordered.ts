@@ -1,6 +1,6 @@
 /** Works on up to `concurrency` items concurrently and yields the results in the order of the items. */
 export async function* ordered<T, R>(
-  items: AsyncIterable<T>,
+  items: AsyncIterable<T> | Iterable<T>,
   concurrency: number,
   work: (item: T) => Promise<R>,
 ): AsyncGenerator<R> {

@@ -136,6 +136,8 @@ export const FEATURES = {
   "single-consent": { since: "0.9.0", sent: "known" },
   /** A put keeps its key's expiry: `keepTtl` in `messages/sequencer.ts`. */
   "keep-ttl": { since: "0.9.0", sent: "final" },
+  /** Members report the keys that transactions use during a backup: `node/store/indexes/intent-log.ts`. */
+  "intent-logs": { since: "0.9.0", sent: "known" },
   /** The cluster configuration may hold users: `access/stored-users.ts`. */
   users: { since: "0.9.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */

@@ -184,6 +184,16 @@ export function evictionsOf(before: RecentWrites, after: RecentWrites): Eviction
   return { writes, areConsecutive };
 }
 
+/** The timestamp of each entry, by the hex text of that timestamp and its write id's hash. */
+export function listedWrites(recent: RecentWrites): ReadonlyMap<string, HlcTimestamp> {
+  const writes = new Map<string, HlcTimestamp>();
+  for (let at = 0; at < recent.length; at += RECENT_ENTRY_BYTES) {
+    const id = hex(recent.subarray(at, at + TIMESTAMP_BYTES + ID_HASH_BYTES));
+    writes.set(id, timestampAt(recent, at) as HlcTimestamp);
+  }
+  return writes;
+}
+
 /** The newest entry of this write id. */
 export function findRecent(recent: RecentWrites, id: WriteIdHash): KnownWrite | undefined {
   // `id` is hex text. This is the first byte that it encodes.

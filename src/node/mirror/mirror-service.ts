@@ -2,8 +2,11 @@ import { ConcurrencyLimit } from "../../coordinator/admission/concurrency-limit.
 import { propertiesOf } from "../../coordinator/target.ts";
 import { EMPTY_BYTES, fromBase64url } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import { parseKey, type BucketName, type Key } from "../../core/ids.ts";
 import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
+import { pairRecords } from "../../core/mirror/differences.ts";
+import { replicatedWrites } from "../../core/mirror/replicated-writes.ts";
 import {
   checkReadable,
   isSending,
@@ -20,7 +23,7 @@ import {
 import type { PeerBucket, RecordPage, SiteRequest } from "../../core/mirror/site-messages.ts";
 import type { MirrorAction, MirrorStatus, PromotionAction } from "../../core/mirror/status.ts";
 import { keyOfRecordKey } from "../../core/record-key.ts";
-import type { MirrorComparison, Mirrors } from "../../ports/mirrors.ts";
+import type { MirrorComparison, Mirrors, RecentKeys } from "../../ports/mirrors.ts";
 import type { MirrorModules } from "./modules.ts";
 import { checkOrigin, originsOf } from "./add-mirror.ts";
 import type { SiteSummary } from "./local-site.ts";
@@ -135,6 +138,32 @@ export class MirrorService implements Mirrors {
     return { differences, compared: page.compared, hidden: page.hidden, next: page.next };
   }
 
+  async recent(
+    bucket: BucketName,
+    since: HlcTimestamp,
+    after: Key | undefined,
+  ): Promise<RecentKeys> {
+    const { clusterConfig, feed, localSite, peerSite } = this.#modules;
+    await this.#awaitConfig();
+    const mirror = localSite.mirror(bucket);
+    if (propertiesOf(clusterConfig(), bucket).mode !== "strong")
+      return { keys: [], next: undefined };
+    checkReadable(clusterConfig(), bucket);
+    const isReplaced = mirror.role === "source" && mirror.phase === "diverged";
+    const { pairs, next } = await this.#limit.run(bucket, async () => {
+      if (isReplaced) return peerSite.compare(bucket, mirror, after);
+      const page = await feed.scan(bucket, after);
+      return { pairs: pairRecords(page.records, [], undefined), next: scanKeyOf(page.next) };
+    });
+    const keys = pairs.flatMap((pair) => {
+      const version = pair.local?.versions[0];
+      if (version === undefined || version.timestamp < since) return [];
+      const writes = isReplaced ? replicatedWrites(pair, since) : undefined;
+      return { key: keyOfRecordKey(pair.key), version, writes };
+    });
+    return { keys, next };
+  }
+
   /**
    * Responds to the peer with this site's state (`SiteState`) and a page of records: none for `state`, from the change
    * feed for `changes` and `drain`, and in key order for `scan`, which a comparison uses.
@@ -244,7 +273,7 @@ export class MirrorService implements Mirrors {
     const { clusterConfig, feed } = this.#modules;
     if (kind === "scan") {
       checkReadable(clusterConfig(), bucket);
-      const key = after === undefined ? undefined : parseKey(fromBase64url(after) ?? EMPTY_BYTES);
+      const key = scanKeyOf(after);
       return this.#limit.run(bucket, () => feed.scan(bucket, key));
     }
     if (kind === "state" || !isSending(mirror) || mirror.isPaused) return NO_RECORDS;
@@ -293,6 +322,10 @@ export class MirrorService implements Mirrors {
       .filter(([, { phase }]) => phase !== "removed")
       .toSorted(([a], [b]) => (a < b ? -1 : 1));
   }
+}
+
+function scanKeyOf(text: string | undefined): Key | undefined {
+  return text === undefined ? undefined : parseKey(fromBase64url(text) ?? EMPTY_BYTES);
 }
 
 const NO_RECORDS: RecordPage = { records: [] };

@@ -47,6 +47,7 @@ export interface PeerResponse extends SiteResponse {
 }
 
 interface ComparedPage {
+  readonly pairs: readonly RecordPair[];
   readonly differences: readonly RecordPair[];
   /** The number of keys with a live value at either site. */
   readonly compared: number;
@@ -169,7 +170,7 @@ export class PeerSite {
     const hidden = certainlyExceeds(theirs.clockOffset, SITE_OFFSET_MS_MAX)
       ? pairs.filter((pair) => countValues(pair, slower) > countValues(pair, now)).length
       : 0;
-    return { differences, compared: live.length, hidden, peer: theirs.mirror, next };
+    return { pairs, differences, compared: live.length, hidden, peer: theirs.mirror, next };
   }
 }
 

@@ -7,31 +7,39 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isFinal, notFinal } from "../../core/layout/finalisation.ts";
 import type { Bucket } from "../../core/layout/replica-set.ts";
 import { isWritable } from "../../core/mirror/mirror.ts";
-import { FEATURES } from "../../core/releases/features.ts";
+import { PARTITION_COUNT } from "../../core/partition.ts";
+import { FEATURES, isKnownTo, type NodeInfo } from "../../core/releases/features.ts";
 import { reasonText } from "../../core/response.ts";
-import type { Paused, Pauses } from "../../ports/node-view.ts";
+import { keyOfText } from "../../core/version/strong/intent.ts";
+import type { Paused, Pauses, UsedKeys } from "../../ports/node-view.ts";
 import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
+import type { LogPage } from "../store/indexes/intent-log.ts";
 import { decodeMeta } from "../store/meta.ts";
+import { logCursorText, parseLogCursor, type LogCursor } from "./log-cursor.ts";
 import type { DrainState, PauseMember, PauseRequest } from "./pause-member.ts";
 
 /** The limit on each wait: for the members' responses, or for the configuration. Members time the pause themselves. */
 const TIMEOUT_MS = 1_500;
+const ALL_PARTITIONS = Array.from({ length: PARTITION_COUNT }, (_, at) => at);
 
 interface ClusterPauseModules
   extends PeerRequestModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "checkClock"> {
   readonly self: NodeId;
   /** Whether the failure detector expects the member to respond at once. */
   readonly isPrompt: (member: NodeId) => boolean;
+  readonly nodeInfoOf: (member: NodeId) => NodeInfo | undefined;
   /** undefined on a coordinator-only node. */
   readonly member: PauseMember | undefined;
 }
 
 /** Each member's response, or a text that says why there is none. */
 type Responses = ReadonlyMap<NodeId, DrainState | string>;
+/** undefined: the member is left out. */
+type RequestOf = (member: NodeId) => PauseRequest | undefined;
 
 /**
  * Briefly holds back writes to `strong` buckets on all members, and has the members drain: end the transactions in
- * flight. It has two users. A consistent backup needs a moment at which no transaction is half applied (`pause`). And
+ * flight. It has two users. A backup needs a moment at which no transaction is half applied (`pause`, `trackKeys`). And
  * the removal of a bucket must not delete the commit record of a transaction that also writes other buckets
  * (`removing`). `PauseMember` is each member's side.
  *
@@ -49,7 +57,7 @@ export class ClusterPause implements Pauses {
 
   async pause(): Promise<Paused> {
     const { clock, checkClock } = this.#modules;
-    const config = await this.#currentConfig();
+    const config = await this.#finalConfig();
     // Throws if this node's clock is too far from the members', because `atMs` is reported as the time of the pause.
     checkClock();
     const atMs = clock.wallMs();
@@ -73,8 +81,64 @@ export class ClusterPause implements Pauses {
   }
 
   async resume(): Promise<void> {
-    await this.#currentConfig();
+    await this.#finalConfig();
     await this.#query({ action: "resume" }, (responses) => this.#allLiveResponded(responses));
+  }
+
+  /** The drain follows the opening of the logs, so each transaction has either ended, or has all its intents in them. */
+  async trackKeys(id: string): Promise<UsedKeys> {
+    const { nodeInfoOf, self } = this.#modules;
+    const config = await this.#currentConfig();
+    const start = { epoch: config.layout.epoch.number, positions: new Map() };
+    const hasLog = (node: NodeId): boolean =>
+      node === self || isKnownTo(nodeInfoOf(node), "intent-logs");
+    const opened = await this.#queryLogs(config, start, (node) =>
+      hasLog(node) ? { action: "open-log", id } : undefined,
+    );
+    const drained = await this.#query(
+      (node) => (hasLog(node) ? { action: "drain" } : undefined),
+      (responses) => bucketsWithoutQuorum(config, responses).length === 0,
+    );
+    return {
+      ...opened,
+      uncovered: [...new Set([...opened.uncovered, ...bucketsWithoutQuorum(config, drained)])],
+    };
+  }
+
+  async usedKeys(text: string): Promise<UsedKeys> {
+    const cursor = parseLogCursor(text);
+    const config = await this.#currentConfig();
+    return this.#queryLogs(config, cursor, (node) => {
+      const position =
+        cursor.epoch === config.layout.epoch.number ? cursor.positions.get(node) : undefined;
+      return position && { action: "read-log", position };
+    });
+  }
+
+  /** It waits for all live members, so that none falls behind and each can stand in for one that fails later. */
+  async #queryLogs(
+    config: ClusterConfig,
+    cursor: LogCursor,
+    requestOf: RequestOf,
+  ): Promise<UsedKeys> {
+    // A log has every intent that its member has accepted, whether or not the partition was in sync.
+    const counting = { isDrained: true, partitions: ALL_PARTITIONS };
+    const uncoveredBy = (responses: Responses): readonly BucketName[] =>
+      bucketsWithoutQuorum(config, new Map(pagesOf(responses).map(([node]) => [node, counting])));
+    const responses = await this.#query(
+      requestOf,
+      (some) => this.#allLiveResponded(some) && uncoveredBy(some).length === 0,
+    );
+    const until = this.#modules.clock.now() + TIMEOUT_MS;
+    await checkLease({ version: config.version, outcome: "not-applied", until }, this.#modules);
+    const pages = pagesOf(responses);
+    const positions = new Map(cursor.positions);
+    for (const [node, { position }] of pages) positions.set(node, position);
+    return {
+      cursor: logCursorText({ ...cursor, positions }),
+      keys: [...new Set(pages.flatMap(([, { keys }]) => keys))].map(keyOfText),
+      uncovered: uncoveredBy(responses),
+    };
   }
 
   /**
@@ -120,7 +184,12 @@ export class ClusterPause implements Pauses {
     const until = clock.now() + TIMEOUT_MS;
     await caughtUp("not-applied", until);
     await awaitLease("not-applied", until);
-    if (isFinal(clusterConfig(), FEATURES.transactions.since)) return clusterConfig();
+    return clusterConfig();
+  }
+
+  async #finalConfig(): Promise<ClusterConfig> {
+    const config = await this.#currentConfig();
+    if (isFinal(config, FEATURES.transactions.since)) return config;
     throw notFinal("consistent backups are available", "transactions");
   }
 
@@ -131,12 +200,14 @@ export class ClusterPause implements Pauses {
   }
 
   /** Sends the request to all members. Resolves when the responses are enough, or no more can come. */
-  #query(query: PauseRequest, isEnough: (responses: Responses) => boolean): Promise<Responses> {
+  #query(
+    query: PauseRequest | RequestOf,
+    isEnough: (responses: Responses) => boolean,
+  ): Promise<Responses> {
     const { clock, clusterConfig, member, self } = this.#modules;
-    const request = { kind: "pause", json: utf8(JSON.stringify(query)) } as const;
     const members = clusterConfig().layout.members.map(({ id }) => id);
     // A member responds only after its drain. As a long poll, that wait does not count in the failure detector.
-    const sending = { request, deadline: clock.now() + TIMEOUT_MS, isLongPoll: true };
+    const sending = { deadline: clock.now() + TIMEOUT_MS, isLongPoll: true };
     const responses = new Map<NodeId, DrainState | string>();
     return new Promise((resolve, reject) => {
       const onResponse = (peer: NodeId, response: DrainState | string): void => {
@@ -149,9 +220,12 @@ export class ClusterPause implements Pauses {
         for (const peer of members) onResponse(peer, reasonText("deadline"));
       });
       const queryMember = async (peer: NodeId): Promise<DrainState | string> => {
+        const own = typeof query === "function" ? query(peer) : query;
+        if (own === undefined) return reasonText("not-sent");
+        const request = { kind: "pause", json: utf8(JSON.stringify(own)) } as const;
         const response = await (peer === self && member !== undefined
           ? member.respond(request.json)
-          : requestPeer({ ...sending, peer }, this.#modules));
+          : requestPeer({ ...sending, peer, request }, this.#modules));
         if (response.kind !== "ok") return reasonText(response.reason);
         // The response is JSON with a checksum, like stored metadata, but without a storage key.
         const state = decodeMeta(EMPTY_BYTES, response.value) as DrainState | undefined;
@@ -175,6 +249,18 @@ function isQuorum(
   return buckets.every(
     (bucket) =>
       uncoveredPartitions((at) => layout.replicaSet(at, bucket), drainedPartitions).length === 0,
+  );
+}
+
+function bucketsWithoutQuorum(config: ClusterConfig, responses: Responses): readonly BucketName[] {
+  return [...config.buckets]
+    .filter(([, bucket]) => bucket.mode === "strong" && !isQuorum(config, [bucket], responses))
+    .map(([name]) => name);
+}
+
+function pagesOf(responses: Responses): readonly (readonly [NodeId, LogPage])[] {
+  return [...responses].flatMap(([node, state]) =>
+    typeof state === "string" || state.page === undefined ? [] : [[node, state.page] as const],
   );
 }
 

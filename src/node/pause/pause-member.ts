@@ -9,6 +9,7 @@ import type { ReplicaResponse } from "../../core/response.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { CHANGE_MS_MAX } from "../cluster-config/config-changes.ts";
 import type { IntentRecovery } from "../repair/intent-recovery.ts";
+import type { IntentLog, LogPage, LogPosition } from "../store/indexes/intent-log.ts";
 import { encodeMeta } from "../store/meta.ts";
 
 /** How long a bucket stays closed. It outlasts the drain and the configuration change that removes the bucket. */
@@ -16,7 +17,13 @@ const CLOSED_MS = CHANGE_MS_MAX + 5_000;
 
 /** A request to a member, as JSON. `pause` and `close` also drain its intents. */
 export type PauseRequest =
-  | { readonly action: "pause" | "resume"; readonly bucket?: undefined }
+  | DrainRequest
+  | { readonly action: "open-log"; readonly id: string }
+  | { readonly action: "read-log"; readonly position: LogPosition };
+
+/** `drain` holds nothing back. */
+type DrainRequest =
+  | { readonly action: "pause" | "resume" | "drain"; readonly bucket?: undefined }
   | { readonly action: "close" | "reopen"; readonly bucket: BucketName };
 
 /** The response, as JSON with a checksum. */
@@ -25,10 +32,15 @@ export interface DrainState {
   readonly isDrained: boolean;
   /** The partitions that were in sync throughout. Only for these does the drain count towards a quorum. */
   readonly partitions: readonly number[];
+  /** For `open-log` and `read-log`, unless the log has a gap. */
+  readonly page?: LogPage | undefined;
 }
+
+const NOT_DRAINED: DrainState = { isDrained: false, partitions: [] };
 
 interface PauseMemberModules {
   readonly clusterConfig: () => ClusterConfig;
+  readonly intentLog: IntentLog;
   readonly intents: Pick<IntentRecovery, "drain">;
   readonly isInSync: (partition: number) => boolean;
   readonly pause: WritePause;
@@ -54,10 +66,14 @@ export class PauseMember {
   }
 
   async #apply(request: PauseRequest): Promise<DrainState> {
-    const { clusterConfig, intents, isInSync } = this.#modules;
+    const { clusterConfig, intentLog, intents, isInSync } = this.#modules;
+    if (request.action === "open-log")
+      return { ...NOT_DRAINED, page: { keys: [], position: intentLog.open(request.id) } };
+    if (request.action === "read-log")
+      return { ...NOT_DRAINED, page: intentLog.read(request.position) };
     this.#updatePause(request);
     const { action, bucket } = request;
-    if (action === "resume" || action === "reopen") return { isDrained: false, partitions: [] };
+    if (action === "resume" || action === "reopen") return NOT_DRAINED;
     const epoch = clusterConfig().layout.epoch.number;
     const inSync = Array.from({ length: PARTITION_COUNT }, (_, at) => at).filter(isInSync);
     const isDrained = await intents.drain(bucket);
@@ -66,12 +82,14 @@ export class PauseMember {
     return { isDrained, partitions: hasMoved ? [] : inSync.filter(isInSync) };
   }
 
-  #updatePause({ action, bucket }: PauseRequest): void {
+  #updatePause({ action, bucket }: DrainRequest): void {
     const { pause, telemetry } = this.#modules;
     switch (action) {
       case "pause":
         if (pause.start())
           telemetry.log.info({}, "writes to strong buckets are paused for a consistent backup");
+        break;
+      case "drain":
         break;
       case "resume":
         pause.end();

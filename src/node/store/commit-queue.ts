@@ -40,6 +40,7 @@ import { CommitReporter } from "./commit-reporter.ts";
 import type { GcWatermark } from "./gc-watermark.ts";
 import { KeyCommit } from "./key-commit.ts";
 import { indexWritesOf } from "./indexes/key-index.ts";
+import type { IntentLog } from "./indexes/intent-log.ts";
 import type { OpenIntents } from "./indexes/open-intents.ts";
 import type { LeaseTimers } from "./leases/lease-timers.ts";
 import type { Quarantine } from "./quarantine.ts";
@@ -111,6 +112,7 @@ interface CommitQueueModules extends BaseModules {
   readonly history: WriteHistory;
   /** The keys that have an intent: a transaction's lock or commit record. */
   readonly intents: OpenIntents;
+  readonly intentLog: IntentLog;
   readonly leases: LeaseTimers;
   /** The keys whose stored record was found corrupt. They are not trusted until they have been restored. */
   readonly quarantine: Quarantine;

@@ -11,6 +11,7 @@ import { unconfirmedBytes } from "../../core/version/unconfirmed.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
 import type { QueuedWrite } from "./commit-requests.ts";
 import { indexWritesOf } from "./indexes/key-index.ts";
+import type { IntentLog } from "./indexes/intent-log.ts";
 import type { OpenIntents } from "./indexes/open-intents.ts";
 import type { LeaseTimers } from "./leases/lease-timers.ts";
 import type { StoredMetadata } from "./stored-records.ts";
@@ -34,6 +35,7 @@ const FENCED: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired" 
 export type Mergeable = Exclude<StoredMetadata, { kind: "failed" | "newer" }>;
 
 interface KeyCommitModules {
+  readonly intentLog: Pick<IntentLog, "note">;
   readonly intents: Pick<OpenIntents, "note">;
   readonly leases: LeaseTimers;
   readonly history: Pick<WriteHistory, "noteArrived" | "noteGap" | "noteReplaced">;
@@ -184,6 +186,7 @@ export class KeyCommit {
    */
   #setMerged(merged: KvRecord | undefined): void {
     this.#modules.leases.note(this.key, this.merged, merged);
+    this.#modules.intentLog.note(this.key);
     this.#modules.intents.note(this.key, this.merged, merged);
     this.#modules.history.noteReplaced(this.key, this.merged, merged);
     this.merged = merged;

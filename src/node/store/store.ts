@@ -23,6 +23,7 @@ import { findClusterConfig } from "./stored-config.ts";
 import { StoredRecords } from "./stored-records.ts";
 import { TreeStore } from "./trees/tree-store.ts";
 import { WriteHistory } from "./history/write-history.ts";
+import { IntentLog } from "./indexes/intent-log.ts";
 import { OpenIntents } from "./indexes/open-intents.ts";
 import { readLeaseCheckpoint } from "./leases/stored-checkpoint.ts";
 
@@ -69,6 +70,7 @@ interface StoreParts {
   readonly history: WriteHistory;
   /** The keys that unfinished transactions may have locked. */
   readonly intents: OpenIntents;
+  readonly intentLog: IntentLog;
   /** The timers of `strong` values with a TTL. */
   readonly leases: LeaseTimers;
   readonly trees: TreeStore;
@@ -104,6 +106,7 @@ export class Store implements StoreParts {
   readonly commits: CommitQueue;
   readonly history: WriteHistory;
   readonly intents: OpenIntents;
+  readonly intentLog: IntentLog;
   readonly leases: LeaseTimers;
   readonly trees: TreeStore;
   readonly hadConfig: boolean;
@@ -120,6 +123,7 @@ export class Store implements StoreParts {
     this.commits = parts.commits;
     this.history = parts.history;
     this.intents = parts.intents;
+    this.intentLog = parts.intentLog;
     this.leases = parts.leases;
     this.trees = parts.trees;
     this.hadConfig = parts.hadConfig;
@@ -137,6 +141,7 @@ export class Store implements StoreParts {
     const quarantine = new Quarantine(cache, telemetry);
     const stored = new StoredRecords({ clock, quarantine, storage, telemetry });
     const intents = new OpenIntents(clock);
+    const intentLog = new IntentLog(clock, intents);
     const leases = new LeaseTimers({ clock, telemetry });
     leases.resume(await readLeaseCheckpoint(storage));
     const trees = new TreeStore();
@@ -170,6 +175,7 @@ export class Store implements StoreParts {
       watermark,
       history,
       commitPosition: directory,
+      intentLog,
       intents,
       leases,
       onStorageError,
@@ -188,6 +194,7 @@ export class Store implements StoreParts {
       watermark,
       hadConfig,
       history,
+      intentLog,
       intents,
       leases,
       quarantine,

@@ -59,6 +59,16 @@ test("a restore and a mirror warn if they copy protected keys into an open clust
   expect((await there("status")).stdout.toString()).toContain("no users of its own");
 });
 
+test("a reader's backup of a strong bucket is written, with a warning about transactions", async () => {
+  const backup = join(temporaryFolder(), "backup");
+  await printed(kvAt(n1, ada)("bucket create bank --mode strong"));
+  const reader = kvAt(n1, await printed(kvAt(n1, ada)("user add archive --role reader")));
+  const warned = exitWith(0, "parts of transactions: keeping them whole needs the role operator");
+  expect(await reader(`backup create ${backup} -q`)).toMatchObject(warned);
+  expect(await kvAt(n1, ada)(`backup restore ${backup} --only bank`)).toMatchObject(warned);
+  await printed(kvAt(n1, ada)("user rm archive"));
+});
+
 test.skipIf(!needs("chromium"))("the console lists the users", async () => {
   await printed(
     kvAt(n1, ada)("user add shop --role writer --buckets carts,orders --requests-per-second 500"),

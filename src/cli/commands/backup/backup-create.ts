@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import type { ClusterStatus, KvClient } from "../../../client/client.ts";
 import { Damaged } from "../../backup/backup-file.ts";
 import { Chain } from "../../backup/chain.ts";
-import { consistencyText, type ConsistentModules } from "../../backup/consistent.ts";
+import { consistencyText } from "../../backup/consistent.ts";
 import { createBackup } from "../../backup/create.ts";
 import {
   checkNeighbours,
@@ -21,16 +21,20 @@ import { removeOnExit } from "../../backup/remove-on-exit.ts";
 import { sizeText } from "../../../core/config/byte-size.ts";
 import { deletedKeysFinder } from "../../backup/unidentified-keys.ts";
 import { tokenFloorOf } from "../../backup/token-floor.ts";
+import type { TransactionModules } from "../../backup/transactions/complete.ts";
+import { reportTransactions, warnOfTransactions } from "../../backup/transactions/verdict.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { hasCode } from "../../../core/errors.ts";
 import type { MirrorStatus } from "../../../core/mirror/status.ts";
+import { FEATURES } from "../../../core/releases/features.ts";
+import { isEarlier } from "../../../core/releases/release.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { MirrorClient } from "../../mirror/mirror-client.ts";
 import { openClient } from "../../open-client.ts";
 import type { Output } from "../../output/output.ts";
 import { Progress } from "../../rows/progress.ts";
-import { RETRY_OPTIONS } from "../../rows/row-client.ts";
+import { RETRY_OPTIONS, ROW_TIMEOUT_MS } from "../../rows/row-client.ts";
 import { openSink } from "../../rows/sink.ts";
 import { endpointsOf, type GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
@@ -61,10 +65,7 @@ export function addBackupCreate(group: KvCommand, shell: Shell): void {
       "--since <FILE>",
       "incremental: only the changes since this backup, or since the cluster's newest in a directory",
     )
-    .option(
-      "--consistent",
-      "copy the strong buckets as of one moment, with whole transactions only",
-    )
+    .option("--consistent", "copy the strong buckets as of one moment, or fail")
     .examples(
       "kv backup create /backups",
       "kv backup create /backups --consistent",
@@ -86,11 +87,15 @@ all buckets, the first time is close to the end; otherwise it may be the start.
 If a bucket receives writes through a mirror, it is at most that mirror's
 "complete up to", and a warning names the mirror.
 
-An ordinary backup may have part of a transaction. With --consistent, the strong
-buckets have the state of one moment. For that, writes to them pause for up to a
-second at a time, in at most 8 attempts. It needs the role operator, a node (not
-a proxy) in -e, and changes=on in every strong bucket. Buckets of other modes
-and mirror targets are copied as usual, but there must be another strong bucket.
+A backup has whole transactions. If any run meanwhile, writes to strong buckets
+pause for up to a second at a time, in at most 8 attempts. That needs the role
+operator, and a node (not a proxy) in -e. Where it is impossible, the backup is
+still written, with a warning.
+
+With --consistent, the strong buckets have the state of one moment, or no backup
+is written. It always pauses, and needs changes=on in every strong bucket.
+Buckets of other modes and mirror targets are copied as usual, but there must be
+another strong bucket.
 
 With --since the backup is incremental: it has only the changes, deletes
 included, of buckets whose change feed reaches back to the earlier backup, and
@@ -144,14 +149,15 @@ async function create(
     const tokenFloor = () => tokenFloorOf({ client, endpoints, signal });
     const mirrors = () => mirrorsOf(client, status, signal);
     const modules = { client, sink, time, tokenFloor, mirrors, signal, onRow, onNote };
-    const consistent = flags.consistent === true ? pauseOf(client, signal) : undefined;
+    const pausing = pauseOf(client, endpoints, signal);
+    const mode = flags.consistent === true ? { consistent: pausing } : { transactions: pausing };
     const findDeleted =
       toStdout || cluster.identity === undefined
         ? undefined
         : await deletedKeysFinder({ clusterId, folder: dirname(file) }, modules);
     const made = await createBackup(
       { ...cluster, earlier, hadUsers: typeof status.access?.users === "string" },
-      { ...modules, consistent, findDeleted },
+      { ...modules, ...mode, findDeleted },
     );
     signal.throwIfAborted();
     const written = isInFolder && made.omitted ? partialPath(file) : file;
@@ -171,12 +177,24 @@ async function create(
   }
 }
 
-function pauseOf(client: KvClient, signal: AbortSignal): ConsistentModules {
+function pauseOf(
+  client: KvClient,
+  endpoints: readonly string[],
+  signal: AbortSignal,
+): TransactionModules {
   const pauses = new PauseClient(client, signal);
   return {
     pause: () => pauses.pause(),
+    tryPause: () => pauses.tryPause(),
     resume: () => pauses.resume(),
     sleep: (ms) => setTimeout(ms, undefined, { signal }),
+    usedKeys: (cursor) => pauses.usedKeys(cursor),
+    read: (bucket, key) => client.get(key, { bucket, timeoutMs: ROW_TIMEOUT_MS, signal }),
+    areAvailable: () =>
+      clusterOf(client, endpoints, signal).then(
+        ({ upgrade }) => !isEarlier(upgrade?.final ?? "0.0.0", FEATURES.transactions.since),
+        () => true,
+      ),
   };
 }
 
@@ -184,20 +202,23 @@ async function report(
   made: Awaited<ReturnType<typeof createBackup>>,
   { file, rowsPerSecond, output }: { file: string; rowsPerSecond: number; output: Output },
 ): Promise<void> {
-  const { bytes, consistent, from, to, omitted } = made;
+  const { bytes, consistent, from, to, omitted, transactions } = made;
   const rows = made.buckets.reduce((sum, bucket) => sum + bucket.rows, 0);
   const files = made.needs.length + 1;
   const toStdout = file === "-";
   const warning = mirrorWarning(made.buckets);
   if (warning !== undefined) await output.warn(warning);
-  if (output.forPrograms && !toStdout)
-    return output.json({ file, bytes, rows, from, to, files, consistent, omitted });
+  if (output.forPrograms && !toStdout) {
+    await warnOfTransactions(made, output);
+    return output.json({ file, bytes, rows, from, to, files, consistent, transactions, omitted });
+  }
   if (!toStdout) await output.data(`${file}\n`);
   await output.note(
     `rows ${rows}, ${sizeText(bytes, "decimal")}, ${rowsPerSecond} rows/s; contains every write ${omitted ? "to its buckets " : ""}acknowledged before ${fromText(from)}, and ` +
       `nothing begun after ${to}`,
   );
   if (consistent !== undefined) await output.note(consistencyText(consistent, made.buckets));
+  await reportTransactions(made, output);
   if (files > 1) await output.note(`a restore reads ${files} files${advice(files)}`);
 }
 

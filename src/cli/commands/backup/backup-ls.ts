@@ -3,6 +3,7 @@ import type { BackupFile } from "../../backup/backup-file.ts";
 import { backupsIn, type Listed } from "../../backup/folder.ts";
 import { identityOf } from "../../backup/manifest.ts";
 import { UNKNOWN_FROM } from "../../backup/mirror-points.ts";
+import { verdictOf } from "../../backup/transactions/verdict.ts";
 import { sizeText } from "../../../core/config/byte-size.ts";
 import { verifyChain } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
@@ -74,6 +75,7 @@ function itemOf({ path, bytes, manifest }: Listed, ids: ReadonlyMap<string, stri
     from: manifest.from,
     to: manifest.to,
     consistent: manifest.consistent,
+    transactions: verdictOf(manifest),
     identity: identityOf(manifest) ?? null,
     rows: manifest.buckets.reduce((sum, bucket) => sum + bucket.rows, 0),
     files: manifest.needs.length + 1,

@@ -1,6 +1,7 @@
 import { InvalidArgumentError, Option, type Command } from "commander";
 import { Chain } from "../../backup/chain.ts";
 import { consistencyText } from "../../backup/consistent.ts";
+import { warnOfTransactions } from "../../backup/transactions/verdict.ts";
 import { LatestRows } from "../../backup/latest-rows.ts";
 import {
   finishBuckets,
@@ -151,6 +152,7 @@ async function restore(
   if (copies.some(({ properties }) => properties.mode === "strong")) {
     const floors = { recorded: chain.last.manifest.tokens, override: flags.tokenFloor };
     await awaitTokenFloor(floors, access, output);
+    await warnOfTransactions(chain.last.manifest, output);
   } else if (flags.tokenFloor !== undefined) {
     throw new CliError(
       EXIT.usage,

@@ -3,6 +3,11 @@ import { verifyShown } from "../../backup/verify.ts";
 import { Chain } from "../../backup/chain.ts";
 import { consistencyText } from "../../backup/consistent.ts";
 import { reportOmitted } from "../../backup/partial.ts";
+import {
+  reportTransactions,
+  verdictOf,
+  warnOfTransactions,
+} from "../../backup/transactions/verdict.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
@@ -27,11 +32,13 @@ export function addBackupVerify(group: KvCommand, shell: Shell): void {
     });
     const { buckets, consistent, from, to, omitted } = last.manifest;
     if (output.forPrograms) {
+      await warnOfTransactions(last.manifest, output);
       await output.json({
         file: last.path,
         from,
         to,
         consistent,
+        transactions: verdictOf(last.manifest),
         omitted,
         files: files.map((file) => file.path),
       });
@@ -41,6 +48,7 @@ export function addBackupVerify(group: KvCommand, shell: Shell): void {
         `${path === "-" ? "stdin" : last.path} is intact${omitted ? " but partial" : ""}${read}\n`,
       );
       if (consistent !== undefined) await output.note(consistencyText(consistent, buckets));
+      await reportTransactions(last.manifest, output);
     }
     return await reportOmitted(last, output);
   });

@@ -14,6 +14,7 @@ import { cancelPromotion, forcePromotion, promote } from "../../mirror/promote.t
 import { reapply } from "../../mirror/reapply.ts";
 import { needsReseed, previewReseed, reseed } from "../../mirror/reseed.ts";
 import { showDetails, showMirrors } from "../../mirror/show.ts";
+import { listAtRisk } from "../../mirror/split-transactions.ts";
 import { verify } from "../../mirror/verify.ts";
 import { openClient } from "../../open-client.ts";
 import { openSource } from "../../rows/source.ts";
@@ -22,7 +23,7 @@ import type { Shell } from "../../shell.ts";
 import { warnOfOpenSite } from "../../users/open-cluster.ts";
 import { endpointsOf } from "../../settings/global-flags.ts";
 
-type Switch = "all" | "force" | "cancel" | "yes";
+type Switch = "all" | "force" | "cancel" | "yes" | "listAtRisk";
 
 interface MirrorFlags extends AddFlags, Partial<Record<Switch, boolean>> {
   readonly peer?: readonly string[];
@@ -224,7 +225,8 @@ function addChecks(define: Define): void {
 function addFailover(define: Define): void {
   define(
     "promote",
-    (context, { cancel, force, yes }) => {
+    (context, { cancel, force, yes, listAtRisk: isListing }) => {
+      if (isListing === true) return listAtRisk(context);
       if (cancel === true) return cancelPromotion(context);
       return force === true ? forcePromotion(context, yes === true) : promote(context);
     },
@@ -240,6 +242,12 @@ function addFailover(define: Define): void {
       "do not contact the source: recent writes may be missing, and a partitioned source stays writable",
     )
     .option("--yes", "confirm --force")
+    .addOption(
+      new Option(
+        "--list-at-risk",
+        "promote nothing, but list the keys that --force may keep without the rest of their transaction",
+      ).conflicts(["yes", "cancel"]),
+    )
     .addOption(new Option("--cancel", "cancel an unfinished promotion").conflicts("force"))
     .examples("kv mirror promote --all", "kv mirror promote orders --force --yes");
   define(
@@ -256,7 +264,7 @@ function addFailover(define: Define): void {
     .summary("replace this site's copy with the peer's")
     .description(
       "For a diverged or detached mirror. Makes the bucket read-only here, saves every key that could be lost, and " +
-        "then deletes this copy and copies the peer's. " +
+        "then deletes this copy and copies the peer's. After a forced promotion, it names the transactions that were split. " +
         "Without --yes, it only counts what it would discard, for about 10 s at most.",
     )
     .requiredOption("--save <FILE>", "new file for the keys that differ")

@@ -436,6 +436,7 @@ describe("kv mirror reseed (replaces the local bucket with a copy of the other c
       return status({ state: "joining" })(request);
     };
     const pages = [
+      json({ keys: [], next: null }),
       page("a", difference("a", [110], [])),
       page(null, difference("b", [-110], [120])),
     ];

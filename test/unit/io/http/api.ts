@@ -69,8 +69,11 @@ const NO_MIRRORS: Mirrors = {
   peerBuckets: noMirror,
   remove: noMirror,
   compare: noMirror,
+  recent: noMirror,
   serve: noMirror,
 };
+
+const noKeys = async () => ({ cursor: "0", keys: [], uncovered: [] });
 
 /** Starts the HTTP API of n1, one of three members, on a free port with stubbed operations. */
 export function startApi(overrides: {
@@ -170,7 +173,12 @@ export function startApi(overrides: {
           },
         bucket: () => undefined,
         reports: () => Promise.resolve([]),
-        writePause: { pause: async () => ({ atMs: 0, buckets: [] }), resume: async () => {} },
+        writePause: {
+          pause: async () => ({ atMs: 0, buckets: [] }),
+          resume: async () => {},
+          trackKeys: noKeys,
+          usedKeys: noKeys,
+        },
         compaction: () => Promise.resolve({ members: [] }),
         convergence: () => Promise.resolve({ members: [] }),
         usage: () => Promise.resolve([]),

@@ -682,7 +682,13 @@ describe("a real node", () => {
     await expectResponse(pause, 200);
     await expectResponse(resume, 204);
     await expectResponse(pause, 413, { body: OVERSIZED_BODY });
-    for (const operation of [pause, resume])
+    const keys = operationById("trackTransactionKeys");
+    const { cursor } = JSON.parse((await expectResponse(keys, 200)).body) as { cursor: string };
+    await expectResponse(keys, 200, { body: JSON.stringify({ cursor }) });
+    for (const body of ['{"cursor":"x"}', '{"cursor":1}'])
+      await expectResponse(keys, 400, { body });
+    await expectResponse(keys, 413, { body: OVERSIZED_BODY });
+    for (const operation of [pause, resume, keys])
       await expectResponse(operation, 409, { headers: { "if-match": "*" } });
   });
 
@@ -691,7 +697,14 @@ describe("a real node", () => {
     const [change, replicate] = [operationById("changeMirror"), operationById("replicateMirror")];
     const [compare, drop] = [operationById("compareMirror"), operationById("removeMirror")];
     const together = operationById("changeMirrors");
-    const reads = [operationById("getMirror"), operationById("headMirror"), replicate, compare];
+    const recent = operationById("listRecentMirrorKeys");
+    const reads = [
+      operationById("getMirror"),
+      operationById("headMirror"),
+      replicate,
+      compare,
+      recent,
+    ];
     await expectResponse(operationById("finaliseUpgrade"), 200, { on });
     for (const operation of [...reads, change, together, drop])
       await expectResponse(operation, 404, { on });
@@ -718,6 +731,7 @@ describe("a real node", () => {
       change,
       together,
       replicate,
+      recent,
       compare,
       drop,
       operationById("deleteBucket"),

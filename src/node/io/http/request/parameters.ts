@@ -41,7 +41,7 @@ export interface Parameters {
   readonly wait: boolean;
   /** For a conditional put: its TTL is an exclusive lease. */
   readonly lease: boolean;
-  /** For the change feed: the cursor to resume from, or `now`. */
+  /** For the change feed: the cursor to resume from, or `now`. For a mirror's recent keys: a time. */
   readonly since: string | undefined;
   /** The key prefix, as bytes. */
   readonly prefix: Uint8Array | undefined;
@@ -124,6 +124,7 @@ const QUERY_NAMES = {
     "timeout",
   ],
   differences: ["after", "timeout"],
+  recent: ["since", "after", "timeout"],
   plain: [],
 } as const;
 /**

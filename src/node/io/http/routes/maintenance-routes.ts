@@ -1,3 +1,4 @@
+import { base64url } from "../../../../core/encoding/bytes.ts";
 import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
 import { KvError } from "../../../../core/errors.ts";
 import type { Exchange } from "../exchange.ts";
@@ -11,6 +12,7 @@ import {
   FIRST_FINAL_RELEASE,
   isFinal,
 } from "../../../../core/layout/finalisation.ts";
+import { bucketOfRecordKey, keyOfRecordKey } from "../../../../core/record-key.ts";
 import { isEarlier, isRelease } from "../../../../core/releases/release.ts";
 import { upgradeJson } from "../response/cluster-json.ts";
 import type { RouteModules } from "./route.ts";
@@ -44,6 +46,28 @@ export async function handlePause(exchange: Exchange, { view }: RouteModules): P
   // Each member's clock may be `clockOffsetMaxMs` from the majority's, so two members may differ by twice that.
   const clockErrorMs = 2 * view.clockOffsetMaxMs;
   respondJson(exchange, { at: new Date(atMs).toISOString(), clockErrorMs, buckets });
+}
+
+const LOG_ID_BYTES = 9;
+
+/** `POST /v1/pause/keys` reports the keys that transactions have used since `cursor`. Without one, it starts the tracking. */
+export async function handleUsedKeys(exchange: Exchange, { view }: RouteModules): Promise<void> {
+  exchange.access.authorize({ role: "operator" });
+  parseConfigRequest(exchange);
+  rejectConditionalHeaders(exchange.request, "write");
+  const fields = fieldsOf(await readJson(exchange, "request-invalid"));
+  const cursor = fields?.get("cursor");
+  if (fields?.size !== (typeof cursor === "string" ? 1 : 0))
+    throw new KvError("request-invalid", "the only field of the body is cursor, a string");
+  exchange.checkResponseBudget();
+  const used = await (typeof cursor === "string"
+    ? view.writePause.usedKeys(cursor)
+    : view.writePause.trackKeys(base64url(randomBytes(LOG_ID_BYTES))));
+  const keys = used.keys.map((key) => ({
+    bucket: bucketOfRecordKey(key),
+    key64: base64url(keyOfRecordKey(key)),
+  }));
+  respondJson(exchange, { ...used, keys });
 }
 
 /** `POST` starts the job. It needs an operator, and takes no options or conditional headers. */

@@ -1,7 +1,7 @@
 import { mayUse, type Role } from "../../../../core/access/users.ts";
 import { base64, base64url, fromBase64url } from "../../../../core/encoding/bytes.ts";
 import { KvError } from "../../../../core/errors.ts";
-import { msOfTimestamp, type HlcTimestamp } from "../../../../core/hlc.ts";
+import { msOfTimestamp, timestampOfMs, type HlcTimestamp } from "../../../../core/hlc.ts";
 import {
   parseBucketName,
   parseKey,
@@ -117,6 +117,24 @@ export async function showDifferences(
   const rest = { compared, hidden, next: next === undefined ? null : base64url(next) };
   const body = await listBody("differences", differences, differenceJson, rest);
   exchange.respond(200, ["Content-Type", "application/json", "Cache-Control", "no-store"], body);
+}
+
+/** `GET /v1/mirrors/{bucket}/recent?since=&after=` */
+export async function showRecentKeys(exchange: Exchange, { mirrors }: RouteModules): Promise<void> {
+  const { bucket, query } = authorizedTarget(exchange, "operator", "/recent");
+  const { since = "0", after } = parseQuery(query, "recent");
+  if (!/^\d{1,13}$/.test(since))
+    throw new KvError("parameter-invalid", "since must be a time in Unix milliseconds");
+  exchange.checkResponseBudget();
+  const page = await mirrors.recent(bucket, timestampOfMs(Number(since)), parseAfter(after));
+  const keys = page.keys.map(({ key, version, writes }) => ({
+    keyBase64: base64(key),
+    writtenAtMs: msOfTimestamp(version.timestamp),
+    writeId: version.writeId,
+    deleted: version.content === undefined,
+    writes,
+  }));
+  respondJson(exchange, { keys, next: page.next === undefined ? null : base64url(page.next) });
 }
 
 /**

@@ -10,6 +10,7 @@ import {
   handleMirror,
   handleReplication,
   showDifferences,
+  showRecentKeys,
   handleMirrors,
 } from "./mirror-routes.ts";
 import { livez, metrics, readyz, showCluster, showError, showRouting } from "./node-routes.ts";
@@ -21,6 +22,7 @@ import {
   handlePause,
   handleRepair,
   handleUpgrade,
+  handleUsedKeys,
 } from "./maintenance-routes.ts";
 import { handleAtomicRead, handleTransaction } from "./transaction-routes.ts";
 import { KEY_METHODS } from "../../../../core/key-operations.ts";
@@ -64,6 +66,7 @@ export const ROUTES: readonly Route[] = [
     isForMirrors: true,
   },
   { path: "/v1/mirrors/{bucket}/differences", methods: ["GET"], handle: showDifferences },
+  { path: "/v1/mirrors/{bucket}/recent", methods: ["GET"], handle: showRecentKeys },
   { path: "/v1/mirrors/{bucket}", methods: [...READ, "POST", "DELETE"], handle: handleMirror },
   { path: "/v1/mirrors", methods: [...READ, "POST"], handle: handleMirrors },
   { path: "/v1/plan", methods: ["GET", "HEAD", "POST", "DELETE"], handle: handlePlan },
@@ -90,6 +93,7 @@ export const ROUTES: readonly Route[] = [
   { path: "/v1/repair", methods: ["GET", "HEAD", "POST"], handle: handleRepair },
   { path: "/v1/compaction", methods: ["GET", "HEAD", "POST"], handle: handleCompaction },
   { path: "/v1/pause", methods: ["POST", "DELETE"], handle: handlePause },
+  { path: "/v1/pause/keys", methods: ["POST"], handle: handleUsedKeys },
   { path: "/livez", methods: READ, handle: livez, isOpen: true },
   { path: "/readyz", methods: READ, handle: readyz, isOpen: true },
   { path: "/metrics", methods: READ, handle: metrics },

@@ -61,6 +61,7 @@ test("a user with the writer role can list the mirrors of its own buckets, but n
     ["POST", "/carts"],
     ["DELETE", "/carts"],
     ["GET", "/carts/differences"],
+    ["GET", "/carts/recent"],
     ["GET", "/orders"],
     ["POST", "/orders/replication"],
   ] as const)
