@@ -223,16 +223,6 @@ test("another copy of the client recognises the errors, but a subclass does not 
   ]).toEqual([false, false]);
 });
 
-test("an error with an unknown outcome does not say that nothing was written", async () => {
-  await cluster.stopNode("n2");
-  await cluster.stopNode("n3");
-  await using other = new KvClient({ endpoints: endpoints.slice(0, 1), attemptsMax: 1 });
-  await expect(other.put("k", "1", { writeId: "again", isRetry: true })).rejects.toMatchObject({
-    outcome: "unknown",
-    message: expect.not.stringContaining("nothing was written"),
-  });
-});
-
 test("locks, signals and bytes work with globals that are not those of Node.js, as under jsdom", async () => {
   class Signal {
     aborted = false;

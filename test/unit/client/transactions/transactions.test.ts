@@ -285,3 +285,18 @@ test("with sites, a running transact may read several keys while the client clos
   expect(await texts("a")).toEqual(["1"]);
   expect((await errorOf(kv.batch([{ op: "get", key: "a" }]))).code).toBe("unreachable");
 });
+
+test.each([
+  ["write-unavailable", false, "not-applied", "no quorum; nothing was written"],
+  ["write-unavailable", true, "unknown", "no quorum; an earlier attempt may have been applied"],
+  ["write-unknown", false, "unknown", "no quorum"],
+] as const)(
+  "the message of %s (retry: %s) agrees with the outcome %s",
+  async (code, isRetry, outcome, text) => {
+    const { kv } = await scripted({ attemptsMax: 1 }, () =>
+      problem(code, { detail: "no quorum; nothing was written" }),
+    );
+    const error = await errorOf(kv.transaction().put("k", "v").commit({ writeId: "w", isRetry }));
+    expect(error).toMatchObject({ outcome, message: `transaction in bucket 'default': ${text}` });
+  },
+);
