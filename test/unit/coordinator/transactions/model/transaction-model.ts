@@ -7,6 +7,7 @@ type Key = 0 | 1 | 2;
 type Value = number;
 type Intent = { readonly id: string; readonly placedAt: number } & (
   | { readonly kind: "pending"; readonly primary: Key; readonly staged: Value | undefined }
+  | { readonly kind: "ticket" }
   | { readonly kind: "committed"; readonly timestamp: number; readonly secondaries: Key[] }
 );
 
@@ -14,24 +15,53 @@ type Intent = { readonly id: string; readonly placedAt: number } & (
 interface Register {
   readonly value: Value;
   readonly timestamp: number;
-  readonly intent?: Intent | undefined;
-  /** The write history: a transaction's commit timestamp, or its rejection. */
-  readonly recent: ReadonlyMap<Transaction, number | "rejected">;
+  readonly intents: readonly Intent[];
+  /** The write history: by write id, the commit's timestamp or the rejection. */
+  readonly recent: ReadonlyMap<number, number | "rejected">;
 }
 type Site = Record<Key, Register> & { isFrozen?: true };
 
+interface AttemptPlan {
+  readonly name: string;
+  /** In lock order. */
+  readonly keys: Key[];
+  readonly anchor: Key;
+  readonly isParallel: boolean;
+}
+
+interface LockStep {
+  readonly key: Key;
+  readonly id: string;
+  readonly primary: Key;
+  readonly isAnchor: boolean;
+  readonly isTicket: boolean;
+}
+
 interface Transaction {
+  readonly writeId: number;
   readonly beganAt: number;
   readonly checks: ReadonlyMap<Key, Value>;
   readonly writes: ReadonlyMap<Key, Value>;
   isRetried?: boolean;
+  validatedAt?: number;
   committedAt?: number;
-  end?: "acknowledged" | "rejected" | "too old";
+  end?: "acknowledged" | "rejected" | "too old" | "id reused";
 }
 
 const KEYS: readonly Key[] = [0, 1, 2];
-const EMPTY: Register = { value: 0, timestamp: 0, recent: new Map() };
+const EMPTY: Register = { value: 0, timestamp: 0, intents: [], recent: new Map() };
 const PATIENCE = 15;
+
+const nameOf = (id: string): string => id.slice(0, id.indexOf("/") + 1);
+const locksOf = ({ intents }: Register) => intents.filter((it) => it.kind === "pending");
+const intentOf = ({ intents }: Register, id: string): Intent | undefined =>
+  intents.find((it) => it.id.startsWith(id));
+
+/** Replaces or removes the one intent that an attempt may have on a key. */
+function withIntent(register: Register, id: string, intent?: Intent): Register {
+  const others = register.intents.filter((it) => nameOf(it.id) !== nameOf(id));
+  return { ...register, intents: intent ? [...others, intent] : others };
+}
 
 /**
  * Transactions on three registers, with steps that are delayed and repeated, coordinators that crash, clients that retry,
@@ -42,20 +72,27 @@ export class TransactionModel {
   readonly #rng: SeededRng;
   readonly #omitted: Rule | undefined;
   readonly #time: Scheduler;
+  /** If false, only anchors find a write id, as after a resync. That must do for retries with the same body. */
+  readonly #hasHistories: boolean;
   readonly #states: (readonly Value[])[] = [[0, 0, 0]];
   readonly #transactions: Transaction[] = [];
   /** The transaction of each attempt, and the attempt that it waits for under its lock order. */
-  readonly #attempts = new Map<string, { of: Transaction; order: Key[]; waitsFor?: string }>();
+  readonly #attempts = new Map<string, { of: Transaction; order: Key[]; waitsFor?: Intent }>();
   readonly #oldDisks: Site[] = [];
   #site: Site = { 0: EMPTY, 1: EMPTY, 2: EMPTY };
   #order = [...KEYS];
   #watermark = 0;
+  /** Before the upgrade is finalised, a register holds one intent. */
+  #isFinal = false;
+  /** What clients have seen: after overwriting one key, they read another. */
+  readonly #witnesses: { written: Key; writtenAt: number; read: Key }[] = [];
   #violation: string | undefined;
 
   constructor(rng: SeededRng, omitted?: Rule) {
     this.#rng = rng;
     this.#omitted = omitted;
     this.#time = new Scheduler(rng);
+    this.#hasHistories = rng.below(4) === 0;
   }
 
   /** @returns the first violation of safety or liveness, if any */
@@ -65,6 +102,7 @@ export class TransactionModel {
       () => time.spawn(this.#readAtomically(this.#site)),
       () => time.spawn(this.#readAtomically(this.#site)),
       () => this.#expire(this.#pick(KEYS)),
+      () => time.spawn(this.#overwriteAndRead(this.#site)),
       () => this.#collect(),
       () => this.#useOldDisk(this.#pick(KEYS)),
       () => (this.#order = this.#shuffled(KEYS)),
@@ -74,6 +112,8 @@ export class TransactionModel {
     for (let count = this.#pick([4, 8, 16]); count > 0; count--) sometime(() => this.#begin());
     for (const action of actions) for (let count = 8; count > 0; count--) sometime(action);
     if (this.#rng.below(4) === 0) sometime(() => this.#promote());
+    if (this.#rng.below(4) === 0) sometime(() => this.#readMovingValue());
+    time.after(this.#pick([0, 0, span / 2, span]), () => (this.#isFinal = true));
     this.#sweep();
     this.#require(time.run(), "a client never finishes, or an intent stays");
     for (const key of KEYS)
@@ -87,8 +127,11 @@ export class TransactionModel {
     const keys = this.#shuffled(KEYS).slice(this.#rng.below(3));
     const written = keys.filter((_, at) => at === 0 || this.#rng.below(3) > 0);
     const checked = keys.filter((key) => !written.includes(key) || this.#rng.below(3) === 0);
+    const reused =
+      this.#hasHistories && this.#rng.below(4) === 0 ? this.#transactions.at(-1) : undefined;
     const transaction: Transaction = {
-      beganAt: this.#time.now,
+      writeId: reused?.writeId ?? number,
+      beganAt: reused?.beganAt ?? this.#time.now,
       checks: new Map(checked.map((key) => [key, this.#pick([0, this.#values[key] ?? 0])])),
       writes: new Map(written.map((key) => [key, this.#pick([0, number])])),
     };
@@ -96,6 +139,8 @@ export class TransactionModel {
     const request = (isRetry: boolean): void => {
       if (transaction.end !== undefined) return;
       transaction.isRetried = isRetry;
+      if (isRetry && number % 2 === 0 && this.#time.now < FAULTS_END)
+        this.#order = this.#order.toReversed();
       this.#time.spawn(this.#coordinate(transaction, this.#site, isRetry));
       this.#time.after(this.#time.now < FAULTS_END ? this.#pick([15, 60]) : 120, () =>
         request(true),
@@ -114,13 +159,21 @@ export class TransactionModel {
     do {
       const name = `${this.#attempts.size}/`;
       this.#attempts.set(name, { of: transaction, order });
-      end = yield* this.#attempt(site, { name, keys, anchor, isParallel: end === undefined });
+      end = yield* this.#attempt(site, {
+        name,
+        keys,
+        anchor,
+        isParallel: end === undefined && transaction.writeId % 3 > 0,
+      });
     } while (end === "again" && transaction.end === undefined);
     const records = isRetry && this.#applies("the rejection of a retry is recorded");
     while (end === "unmet" && !transaction.end && this.#applies("a rejection asks the anchor"))
       end = yield* send(() => this.#reject(site, anchor, transaction, records));
     if (end === "again" || end === "frozen" || (end === "unmet" && transaction.end)) return;
     if (end === "too old") return void (transaction.end ??= end);
+    // The implementation tells by the content hash that the entry is another transaction's.
+    const isReused = this.#namesakesOf(transaction).length > 0;
+    if (isReused && end !== "committed") return void (transaction.end ??= "id reused");
     if (end === "unmet" || end === "rejected") {
       // A client that has sent a retry no longer waits for its first request.
       if (!isRetry && transaction.isRetried) return;
@@ -135,41 +188,91 @@ export class TransactionModel {
     transaction.end = "acknowledged";
   }
 
-  *#attempt(site: Site, plan: { name: string; keys: Key[]; anchor: Key; isParallel: boolean }) {
-    const { name, keys, anchor, isParallel } = plan;
-    const [primary = 0, ...others] = keys;
-    // Parallel steps take effect in some order.
-    const locks = [primary, ...(isParallel ? this.#shuffled(others) : others)];
-    if (!this.#applies("the primary is locked first")) locks.reverse();
-    const mayWait = (key: Key, at: number): boolean =>
-      !this.#applies("an attempt waits only for a key after those it holds") ||
-      locks.slice(0, at).every((held) => keys.indexOf(held) < keys.indexOf(key));
-    let [id, timestamp] = [name, 0];
-    for (const [at, key] of locks.entries()) {
+  *#attempt(site: Site, plan: AttemptPlan) {
+    const { name, keys, anchor } = plan;
+    const transaction = this.#transactionOf(name);
+    const { primary, isTicket, locks } = this.#locksFor(plan);
+    const reservation = `${name}-`;
+    let [id, timestamp] = [this.#applies("the primary is locked first") ? reservation : name, 0];
+    const held: Key[] = [];
+    for (const key of locks) {
       const step = {
         key,
         id: key === primary ? name : id,
-        name,
         primary,
         isAnchor: key === anchor,
+        isTicket: isTicket && key === primary,
       };
-      let result = yield* send(() => this.#lock(site, step));
-      while (typeof result === "object" && !result.id.startsWith(name) && mayWait(key, at)) {
-        this.#checkDeadlock(site, name, key);
-        if (this.#isOverdue(result)) yield* this.#resolve(site, key, result);
-        result = yield* send(() => this.#lock(site, step));
-      }
-      delete this.#attempts.get(name)?.waitsFor;
+      const mayWait =
+        !this.#applies("an attempt waits only for a key after those it holds") ||
+        held.every((other) => keys.indexOf(other) < keys.indexOf(key));
+      const result = yield* this.#acquire(site, step, mayWait);
       if (typeof result !== "object" || !result.id.startsWith(name)) {
-        for (const held of keys) yield* send(() => this.#release(site, held, name));
+        for (const other of keys) yield* send(() => this.#release(site, other, name));
         return typeof result === "object" ? "again" : result;
       }
+      if (!step.isTicket) held.push(key);
       [id, timestamp] = [key === primary ? result.id : id, Math.max(timestamp, result.placedAt)];
     }
-    yield* send(() => this.#commit(site, primary, id, timestamp));
-    const record = yield* send(() => site[primary].intent);
+    let isValid = true;
+    for (const key of this.#applies("a check is not a plain read") ? [] : keys) {
+      if (locks.includes(key)) continue;
+      const found = yield* send(() => site[key]);
+      isValid &&= found.value === transaction.checks.get(key) && locksOf(found).length === 0;
+      transaction.validatedAt = this.#time.now;
+      this.#time.after(0.1, () => this.#time.spawn(this.#overwriteAndRead(site, [key, primary])));
+    }
+    if (isValid) yield* send(() => this.#commit(site, primary, id, timestamp));
+    const record = yield* send(() => intentOf(site[primary], id));
     for (const key of keys) yield* this.#resolve(site, key, { id, primary });
-    return record?.kind === "committed" && record.id === id ? "committed" : "again";
+    return record?.kind === "committed" ? "committed" : "again";
+  }
+
+  /** The primary, and the order of the lock steps. Those before the primary's place reservations. */
+  #locksFor({ name, keys, isParallel }: AttemptPlan) {
+    const written = keys.filter((key) => this.#transactionOf(name).writes.has(key));
+    const primary = isParallel ? this.#pick(written) : ((this.#isFinal ? written : keys)[0] ?? 0);
+    const isTicket = isParallel && this.#isFinal && this.#rng.below(2) === 0;
+    const reserved = isParallel ? [] : keys.slice(0, keys.indexOf(primary));
+    const skipped = this.#applies("a reservation is confirmed after the primary's lock")
+      ? []
+      : reserved;
+    const locked = !isParallel || this.#applies("a check is not a plain read") ? keys : written;
+    const others = locked.filter((key) => key !== primary && !skipped.includes(key));
+    // Parallel steps take effect in some order.
+    const locks = [...reserved, primary, ...(isParallel ? this.#shuffled(others) : others)];
+    return {
+      primary,
+      isTicket,
+      locks: this.#applies("the primary is locked first") ? locks : [...others, primary],
+    };
+  }
+
+  *#acquire(site: Site, step: LockStep, mayWait: boolean) {
+    const name = nameOf(step.id);
+    let result = yield* send(() => this.#lock(site, step));
+    while (typeof result === "object" && !result.id.startsWith(name) && mayWait) {
+      this.#checkDeadlock(site, name, result);
+      // A wide transaction aborts a holder before it is overdue.
+      const wounds = this.#time.now < FAULTS_END && this.#rng.below(8) === 0;
+      if (wounds || this.#isOverdue(result)) yield* this.#resolve(site, step.key, result);
+      result = yield* send(() => this.#lock(site, step));
+    }
+    delete this.#attempts.get(name)?.waitsFor;
+    return result;
+  }
+
+  /** The fencing pattern: once the write is done, no transaction that checked the old value may change what is read. */
+  *#overwriteAndRead(site: Site, [written = 0, read = 0] = this.#shuffled(KEYS)): Process {
+    const writtenAt = this.#time.now;
+    if (!this.#put(written, -writtenAt)) return;
+    const first = this.#states.length - 1;
+    const { value } = yield* this.#read(site, read);
+    this.#require(
+      this.#states.slice(first).some((values) => values[read] === value),
+      "a read is stale",
+    );
+    this.#witnesses.push({ written, writtenAt, read });
   }
 
   /** Aborts the transaction unless it has committed, and otherwise completes it. */
@@ -180,7 +283,7 @@ export class TransactionModel {
       yield* send(() => this.#release(site, key, id));
     if (!isCommitted) return;
     const forget = (): void => {
-      if (site[primary].intent === record) site[primary] = { ...site[primary], intent: undefined };
+      if (site[primary].intents.includes(record)) site[primary] = withIntent(site[primary], id);
     };
     if (!this.#applies("the commit record stays until every key has its version")) yield forget;
     for (const other of record.secondaries)
@@ -190,13 +293,20 @@ export class TransactionModel {
 
   *#read(site: Site, key: Key): Process<Register> {
     const found = yield* send(() => site[key]);
-    const { intent } = found;
-    if (intent?.kind !== "pending" || intent.primary === key) return found;
+    const intent = locksOf(found).find(({ staged }) => staged !== undefined);
+    if (intent === undefined || intent.primary === key) return found;
     if (found.value === 0 && !this.#applies("a read of an absent key heeds its intent"))
       return found;
-    const record = yield* send(() => site[intent.primary].intent);
+    const record = yield* send(() =>
+      intentOf(
+        site[intent.primary],
+        this.#applies("a query names its transaction") ? intent.id : "",
+      ),
+    );
     const isOwn = record?.id.startsWith(intent.id) === true;
     if (isOwn && record.kind === "pending") return found;
+    if (isOwn && record.kind === "ticket" && this.#applies("a ticket means undecided"))
+      return found;
     const committedAt = isOwn && record.kind === "committed" ? record.timestamp : undefined;
     yield* send(() => this.#release(site, key, intent.id, committedAt));
     return yield* send(() => site[key]);
@@ -218,70 +328,172 @@ export class TransactionModel {
     this.#require(existed, "a read is fractured or stale");
   }
 
-  #lock(site: Site, step: { key: Key; id: string; name: string; primary: Key; isAnchor: boolean }) {
-    const { key, name, primary, isAnchor } = step;
-    const { value, intent, recent } = site[key];
-    const transaction = this.#transactionOf(name);
+  /** @returns the attempt's intent, the one in its way, or why it must end */
+  #lock(site: Site, step: LockStep) {
+    const { key, primary, isAnchor, isTicket } = step;
+    const { value, recent } = site[key];
+    const transaction = this.#transactionOf(step.id);
+    const [placedAt, staged] = [this.#time.now, transaction.writes.get(key)];
     const isOld = transaction.beganAt <= this.#watermark;
     if (isOld && this.#applies("a lock from before the GC watermark is refused")) return "too old";
-    if (intent !== undefined) return intent;
+    const own = intentOf(site[key], nameOf(step.id));
+    const confirms =
+      key !== primary &&
+      own !== undefined &&
+      (this.#applies("a reservation never replaces a lock")
+        ? step.id.length > own.id.length
+        : step.id !== own.id);
+    const found = own ?? this.#blockerOf(site[key], key, staged === undefined && key !== primary);
+    if (found !== undefined && !confirms) return found;
     if (site.isFrozen && this.#applies("a frozen source refuses new intents")) return "frozen";
-    const earlier = isAnchor ? recent.get(transaction) : undefined;
+    const looksUp =
+      isAnchor ||
+      (staged !== undefined &&
+        this.#hasHistories &&
+        this.#applies("every written key looks the write id up"));
+    const earlier = looksUp ? recent.get(transaction.writeId) : undefined;
     if (earlier !== undefined) return earlier;
     if ((transaction.checks.get(key) ?? value) !== value) return "unmet";
-    const [placedAt, staged] = [this.#time.now, transaction.writes.get(key)];
-    const isUnique = key === primary && this.#applies("the primary's id is never placed again");
-    const id = isUnique ? `${step.id}${placedAt}/` : step.id;
-    const placed = { kind: "pending", id, placedAt, primary, staged } as const;
+    const isUnique = this.#applies("the primary's id is never placed again");
+    const id = key === primary ? `${step.id}${isUnique ? placedAt : 0}/` : step.id;
+    const placed: Intent = isTicket
+      ? { kind: "ticket", id, placedAt }
+      : { kind: "pending", id, placedAt, primary, staged };
     if (staged !== undefined || key === primary || this.#applies("a checked key gets an intent"))
-      site[key] = { ...site[key], intent: placed };
+      site[key] = withIntent(site[key], id, placed);
+    this.#require(
+      this.#isFinal || site[key].intents.length <= 1,
+      "a rollback cannot read a register",
+    );
     return placed;
   }
 
-  #commit(site: Site, key: Key, id: string, timestamp: number): void {
-    const { intent } = site[key];
-    if (intent?.kind !== "pending" || intent.id !== id) return;
-    const transaction = this.#transactionOf(id);
-    const { checks, writes, committedAt, end } = transaction;
-    this.#require(committedAt === undefined, "a transaction commits twice");
-    this.#require(end !== "rejected", "a rejected transaction commits");
-    for (const [at, value] of checks) this.#require(this.#values[at] === value, "a check is false");
-    transaction.committedAt = timestamp;
-    this.#takeEffect(writes);
-    this.#release(site, key, id, timestamp);
-    const secondaries = [...writes.keys()].filter((other) => other !== key);
-    site[key] = { ...site[key], intent: { ...intent, kind: "committed", timestamp, secondaries } };
+  #blockerOf(register: Register, key: Key, isShared: boolean): Intent | undefined {
+    if (!this.#isFinal && this.#applies("a second intent waits for finalisation"))
+      return register.intents[0];
+    return locksOf(register).find(({ primary, staged }) =>
+      staged === undefined && primary !== key
+        ? !isShared && this.#applies("a writer waits for shared locks")
+        : !isShared || this.#applies("a shared lock waits for a writer"),
+    );
   }
 
-  /** @returns the key's intent afterwards */
+  #commit(site: Site, key: Key, id: string, stagedAt: number): void {
+    const intent = intentOf(site[key], id);
+    if (intent === undefined || intent.kind === "committed") return;
+    const transaction = this.#transactionOf(id);
+    let timestamp = stagedAt;
+    if (intent.kind === "ticket") {
+      if (locksOf(site[key]).length > 0 && this.#applies("a ticket's commit waits for locks"))
+        return;
+      if (!this.#mayRedeem(site[key], key, transaction)) return void this.#release(site, key, id);
+      if (this.#applies("a ticket's commit takes a new timestamp")) timestamp = this.#time.now;
+    }
+    this.#checkCommit(transaction);
+    const isReserved = KEYS.some((at) => intentOf(site[at], `${nameOf(id)}-`) !== undefined);
+    this.#require(!isReserved, "a commit relies on a reservation, which recovery may drop");
+    transaction.committedAt = timestamp;
+    this.#takeEffect(transaction.writes);
+    this.#apply(site, key, transaction, timestamp);
+    const secondaries = [...transaction.writes.keys()].filter((other) => other !== key);
+    site[key] = withIntent(site[key], id, { ...intent, kind: "committed", timestamp, secondaries });
+  }
+
+  /** A ticket has locked nothing, so its commit evaluates all that a lock does. */
+  #mayRedeem(
+    { value, recent }: Register,
+    key: Key,
+    { beganAt, checks, writeId }: Transaction,
+  ): boolean {
+    if (beganAt <= this.#watermark) return false;
+    if (recent.has(writeId) && this.#applies("a ticket's commit looks the write id up"))
+      return false;
+    return (checks.get(key) ?? value) === value || !this.#applies("a ticket's commit checks again");
+  }
+
+  #checkCommit(transaction: Transaction): void {
+    const { checks, writes, committedAt, end, validatedAt } = transaction;
+    this.#require(committedAt === undefined, "a transaction commits twice");
+    this.#require(end !== "rejected", "a rejected transaction commits");
+    for (const other of this.#namesakesOf(transaction)) {
+      const overlaps = KEYS.some((key) => writes.has(key) && other.writes.has(key));
+      this.#require(!overlaps || other.committedAt === undefined, "a write id commits twice");
+    }
+    if (validatedAt === undefined) {
+      for (const [at, value] of checks)
+        this.#require(this.#values[at] === value, "a check is false");
+      return;
+    }
+    // It could claim to have taken effect at its validation, unless a client has seen otherwise.
+    const isRefuted = this.#witnesses.some(
+      ({ written, writtenAt, read }) =>
+        writtenAt > validatedAt &&
+        checks.has(written) &&
+        this.#values[written] === -writtenAt &&
+        writes.has(read) &&
+        writes.get(read) !== this.#values[read],
+    );
+    this.#require(!isRefuted, "a fenced transaction commits");
+  }
+
+  /** @returns the commit record, if the key has one with this id */
   #release(site: Site, key: Key, id: string, committedAt?: number): Intent | undefined {
-    const { intent, timestamp, recent } = site[key];
-    if (intent?.kind !== "pending" || !(intent.id.startsWith(id) || id.startsWith(intent.id)))
-      return intent;
-    site[key] = { ...site[key], intent: undefined };
-    if (committedAt === undefined || intent.staged === undefined) return undefined;
-    if (committedAt <= timestamp && this.#applies("a release never replaces a later version"))
-      return undefined;
-    const listed = new Map(recent).set(this.#transactionOf(id), committedAt);
-    site[key] = { value: intent.staged, timestamp: committedAt, recent: listed };
+    const intent = site[key].intents.find((it) => it.id.startsWith(id) || id.startsWith(it.id));
+    if (intent === undefined || intent.kind === "committed") return intent;
+    site[key] = withIntent(site[key], id);
+    if (!this.#applies("a release leaves the other intents"))
+      site[key] = { ...site[key], intents: [] };
+    if (committedAt !== undefined) this.#apply(site, key, this.#transactionOf(id), committedAt);
     return undefined;
   }
 
+  #apply(site: Site, key: Key, { writes, writeId }: Transaction, committedAt: number): void {
+    const { intents, timestamp, recent } = site[key];
+    const value = writes.get(key);
+    if (value === undefined) return;
+    if (committedAt <= timestamp && this.#applies("a release never replaces a later version"))
+      return;
+    site[key] = {
+      intents,
+      value,
+      timestamp: committedAt,
+      recent: new Map(recent).set(writeId, committedAt),
+    };
+  }
+
   #reject(site: Site, key: Key, transaction: Transaction, records: boolean) {
-    const { intent, recent, timestamp, value } = site[key];
+    const { intents, recent, timestamp, value } = site[key];
     if (transaction.beganAt <= this.#watermark) return "too old";
     if (site.isFrozen) return "frozen";
-    if (intent?.kind === "pending") return "unmet";
-    const earlier = recent.get(transaction);
+    if (locksOf(site[key]).length > 0) return "unmet";
+    const earlier = recent.get(transaction.writeId);
     if (earlier !== undefined) return earlier;
-    const listed = records ? new Map(recent).set(transaction, "rejected") : recent;
-    site[key] = { intent, value, timestamp: value ? timestamp : this.#time.now, recent: listed };
+    const listed = records ? new Map(recent).set(transaction.writeId, "rejected") : recent;
+    site[key] = { intents, value, timestamp: value ? timestamp : this.#time.now, recent: listed };
     return "rejected";
+  }
+
+  /** A write outside transactions. @returns false if it would have to wait */
+  #put(key: Key, value: Value): boolean {
+    const site = this.#site;
+    if (site.isFrozen || locksOf(site[key]).length > 0) return false;
+    site[key] = { ...site[key], value, timestamp: this.#time.now };
+    this.#takeEffect(new Map([[key, value]]));
+    return true;
+  }
+
+  /** During an atomic read, a value moves between two keys, so that they are never both absent. */
+  #readMovingValue(): void {
+    for (let at = 0; at < 12; at++) {
+      const [to, from] = at % 2 === 0 ? ([0, 1] as const) : ([1, 0] as const);
+      this.#time.after(at, () => this.#put(to, -this.#time.now) && this.#put(from, 0));
+    }
+    this.#time.after(0.5, () => this.#time.spawn(this.#readAtomically(this.#site)));
   }
 
   #expire(key: Key): void {
     const site = this.#site;
-    const isLocked = site[key].intent?.kind === "pending";
+    const isLocked = locksOf(site[key]).length > 0;
     if (site.isFrozen || (isLocked && this.#applies("expiry waits for an intent"))) return;
     site[key] = { ...site[key], value: 0, timestamp: this.#time.now };
     this.#takeEffect(new Map([[key, 0]]));
@@ -290,8 +502,9 @@ export class TransactionModel {
   #collect(): void {
     this.#watermark = this.#time.now - 20;
     for (const key of KEYS) {
-      const { value, timestamp, intent } = this.#site[key];
-      const isKept = intent && this.#applies("a register with an intent is not collected");
+      const { value, timestamp, intents } = this.#site[key];
+      const isKept =
+        intents.length > 0 && this.#applies("a register with an intent is not collected");
       if (value === 0 && timestamp <= this.#watermark && !isKept) this.#site[key] = EMPTY;
     }
   }
@@ -303,7 +516,7 @@ export class TransactionModel {
     const old = this.#pick(this.#oldDisks)[key];
     if (site[key] === EMPTY && !this.#applies("a resync discards what its sources have collected"))
       site[key] = old;
-    const { intent } = old;
+    const intent = old.intents.at(-1);
     if (intent === undefined) return;
     if (this.#applies("recovery asks the primary, whatever its own copy says"))
       this.#time.spawn(this.#resolve(site, key, intent));
@@ -313,10 +526,10 @@ export class TransactionModel {
   /** The target gets the versions and write histories, but no intents. */
   #promote(): void {
     const source = Object.assign(this.#site, { isFrozen: true });
-    const isDrained = KEYS.every((key) => source[key].intent === undefined);
+    const isDrained = KEYS.every((key) => source[key].intents.length === 0);
     if (!isDrained && this.#applies("a promotion waits for the source's intents"))
       return this.#time.after(5, () => this.#promote());
-    const copy = (key: Key): Register => ({ ...source[key], intent: undefined });
+    const copy = (key: Key): Register => ({ ...source[key], intents: [] });
     this.#site = { 0: copy(0), 1: copy(1), 2: copy(2) };
   }
 
@@ -324,22 +537,27 @@ export class TransactionModel {
   #sweep(): void {
     const site = this.#site;
     for (const key of this.#applies("replicas end overdue transactions") ? KEYS : []) {
-      const { intent } = site[key];
-      if (intent && this.#isOverdue(intent)) this.#time.spawn(this.#resolve(site, key, intent));
+      for (const intent of site[key].intents)
+        if (this.#isOverdue(intent)) this.#time.spawn(this.#resolve(site, key, intent));
     }
     const isBusy = this.#transactions.some(({ end }) => end === undefined);
-    if (isBusy || this.#time.now < FAULTS_END + 200 || KEYS.some((key) => site[key].intent))
+    if (
+      isBusy ||
+      this.#time.now < FAULTS_END + 200 ||
+      KEYS.some((key) => site[key].intents.length > 0)
+    )
       this.#time.after(PATIENCE, () => this.#sweep());
   }
 
   /** Only a change of the lock order may cause a cycle of waits, which then lasts until an intent is overdue. */
-  #checkDeadlock(site: Site, name: string, key: Key): void {
+  #checkDeadlock(site: Site, name: string, blocker: Intent): void {
     const waiter = this.#attempts.get(name);
     if (waiter === undefined) return;
-    waiter.waitsFor = `${key}`;
-    const holderOf = (at?: string) => site[Number(at) as Key]?.intent?.id.replace(/\/.*/, "/");
-    const holder = this.#attempts.get(holderOf(waiter.waitsFor) ?? "");
-    const isCycle = holder !== waiter && holderOf(holder?.waitsFor) === name;
+    waiter.waitsFor = blocker;
+    const holderOf = (intent?: Intent): string =>
+      intent && KEYS.some((key) => site[key].intents.includes(intent)) ? nameOf(intent.id) : "";
+    const holder = this.#attempts.get(holderOf(blocker));
+    const isCycle = holderOf(holder?.waitsFor) === name;
     this.#require(!isCycle || holder?.order !== waiter.order, "a deadlock");
   }
 
@@ -348,7 +566,13 @@ export class TransactionModel {
   }
 
   #transactionOf(id: string): Transaction {
-    return this.#attempts.get(id.replace(/\/.*/, "/"))?.of as Transaction;
+    return this.#attempts.get(nameOf(id))?.of as Transaction;
+  }
+
+  #namesakesOf(transaction: Transaction): Transaction[] {
+    return this.#transactions.filter(
+      (it) => it !== transaction && it.writeId === transaction.writeId,
+    );
   }
 
   get #values(): readonly Value[] {
