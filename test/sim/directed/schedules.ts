@@ -18,6 +18,7 @@ import { TRANSACTION_COMMITS } from "./transactions/commits.ts";
 import { TICKET_COMMITS } from "./transactions/ticket-commits.ts";
 import { TRANSACTION_READS } from "./transactions/reads.ts";
 import { TRANSACTION_RETRIES } from "./transactions/retries.ts";
+import { SHARED_LOCKS, TICKETS } from "./transactions/sharing.ts";
 import type { Schedule } from "./schedule.ts";
 import { QUORUM_CHANGES } from "./buckets/quorum-changes.ts";
 
@@ -46,4 +47,6 @@ export const SCHEDULES: readonly Schedule[] = [
   ...TICKET_COMMITS,
   ...TRANSACTION_READS,
   ...TRANSACTION_RETRIES,
+  ...SHARED_LOCKS,
+  ...TICKETS,
 ];

@@ -6,6 +6,8 @@ import { textIn, type PlannedStep, type Snapshot } from "./sender.ts";
 /** A group of keys, and how clients write them. Keys that begin with `second/` are in the second bucket. */
 export interface Program {
   readonly keys: readonly [string, ...string[]];
+  /** The keys of one request, given all in random order. Default: the first few. */
+  pick?(shuffled: readonly string[], rng: SeededRng): readonly string[];
   /** What a client does with the keys that it has picked, in random order. `read` may be outdated or incomplete. */
   plan(keys: readonly string[], read: Snapshot, rng: SeededRng): readonly PlannedStep[];
   /** @returns what is wrong with an atomic read of all keys, if anything */
@@ -30,11 +32,13 @@ const BANK: Program = {
       return { key, checks: read, write: balance === 0 ? DELETE : put(balance) };
     });
   },
-  problemOf(read) {
-    const sum = BANK.keys.reduce((total, key) => total + Number(textIn(read, key) ?? 0), 0);
-    return sum === 0 ? undefined : `The balances add up to ${sum}.`;
-  },
+  problemOf: problemOfSum,
 };
+
+function problemOfSum(read: Snapshot): string | undefined {
+  const sum = [...read.keys()].reduce((total, key) => total + Number(textIn(read, key) ?? 0), 0);
+  return sum === 0 ? undefined : `The balances add up to ${sum}.`;
+}
 
 const USERS = ["user-0", "user-1"] as const;
 const ADDRESSES = ["second/address-0", "second/address-1"] as const;
@@ -78,4 +82,38 @@ const ANYTHING: Program = {
     }),
 };
 
-export const PROGRAMS = [BANK, UNIQUE_INDEX, ANYTHING] as const;
+/** Sales check one price, which is always 0, under shared locks. They take from one stock, mostly with tickets. */
+const SHOP: Program = {
+  keys: ["price", "stock", "sold-0", "sold-1", "sold-2", "second/sold-3"],
+  pick(shuffled, rng) {
+    const sold = shuffled.find((key) => key.includes("sold")) ?? "";
+    if (rng.below(8) === 0) return [pickOf(rng, ["price", "stock"])];
+    return rng.below(4) === 0 ? ["price", sold] : ["price", "stock", sold];
+  },
+  plan(keys, read, rng) {
+    const amount = keys.length < 3 ? 0 : pickOf(rng, [-8, 3, 5]);
+    return keys.map((key) => {
+      if (key === "price") return keys.length === 1 ? { key, write: put(0) } : { key, checks: read };
+      const delta = key === "stock" ? 0 - amount : amount;
+      if (key === "stock" && rng.below(8) > 0)
+        return { key, write: { kind: "increment", delta, min: delta < 0 ? OVERDRAFT : undefined } };
+      return { key, checks: read, write: put(Number(textIn(read, key) ?? 0) + delta) };
+    });
+  },
+  problemOf: problemOfSum,
+};
+
+/** Wide transactions, which wait for all keys at once and wound their holders, among transfers between two. */
+const LEDGER: Program = {
+  keys: ["entry", ...Array.from({ length: 16 }, (_, at) => `${at < 4 ? "second/" : ""}entry-${at}`)],
+  pick: (shuffled, rng) => (rng.below(4) === 0 ? shuffled : shuffled.slice(0, 2)),
+  plan(keys, read, rng) {
+    const checked = keys.slice(2, 2 + rng.below(3));
+    const written = keys.filter((key) => !checked.includes(key));
+    const transfers = written.map((key, at): PlannedStep => ({ key, write: { kind: "increment", delta: at === 0 ? 1 - written.length : 1 } }));
+    return [...transfers, ...checked.map((key) => ({ key, checks: read }))];
+  },
+  problemOf: problemOfSum,
+};
+
+export const PROGRAMS = [BANK, UNIQUE_INDEX, ANYTHING, SHOP, LEDGER] as const;

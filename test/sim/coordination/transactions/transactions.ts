@@ -10,6 +10,7 @@ import { isFinal } from "../../../../src/core/layout/finalisation.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { FEATURES } from "../../../../src/core/releases/features.ts";
 import { decodeRecord } from "../../../../src/core/version/record.ts";
+import type { Intent } from "../../../../src/core/version/strong/intent.ts";
 import { INTENT_INDEX } from "../../../../src/node/store/indexes/key-index.ts";
 import type { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { fullRecordBytes } from "../../../support/virtual/full-bytes.ts";
@@ -85,7 +86,8 @@ export class Transactions implements Clients {
     const program = pickOf(rng, this.#programs);
     const left = [...program.keys];
     const shuffled = program.keys.flatMap(() => left.splice(rng.below(left.length), 1));
-    const keys = shuffled.slice(0, pickOf(rng, [1, 2, 2, 3, 4]));
+    this.#countIntents(shuffled.slice(0, 6));
+    const keys = program.pick?.(shuffled, rng) ?? shuffled.slice(0, pickOf(rng, [1, 2, 2, 3, 4]));
     if (rng.fraction() < READ_SHARE)
       return void (await this.#read(caller, program, pickOf(rng, [keys, shuffled])));
     if (rng.fraction() < FRESH_SHARE) await this.#read(caller, program, keys);
@@ -177,14 +179,33 @@ export class Transactions implements Clients {
     );
   }
 
+  /** Samples one member's registers. */
+  #countIntents(names: readonly string[]): void {
+    const { now, sometimes } = this.#world;
+    const disk = now.members[0]?.disk;
+    for (const name of names) {
+      const { bucket, key } = targetOf({ key: name });
+      const address = recordKey(bucket, key);
+      const bytes = disk && fullRecordBytes(disk, address);
+      const record = bytes && decodeRecord(address, bytes);
+      if (record?.kind !== "record" || record.mode !== "strong") continue;
+      const count = (kind: Intent["kind"]): number => record.intents.filter((it) => it.kind === kind).length;
+      if (count("pending") > 1) sometimes.note("transactions shared a lock");
+      if (count("ticket") > 1) sometimes.note("a counter had several tickets");
+    }
+  }
+
   #countStates(history: readonly Transaction[]): void {
     const { machines, sometimes } = this.#world;
     const reads = history.flatMap(({ steps }) => steps.map(({ read }) => read));
     const seen = new Set(reads.map((it) => (typeof it === "object" ? it.writeId : "")));
-    for (const { kind, outcome, failedIndex, isRepeated, writeId = "" } of this.attempts) {
+    for (const { kind, outcome, failedIndex, isRepeated, steps, writeId = "" } of this.attempts) {
       if (kind !== "transaction") continue;
       const [ok, rejected] = isRepeated === true ? RETRY_STATES : FIRST_STATES;
       if (outcome === "ok") sometimes.note(ok);
+      // The deletes of `end` run alone, and do not count.
+      if (outcome === "ok" && steps.length > 16 && steps[0]?.write?.kind === "increment")
+        sometimes.note("a wide transaction committed");
       if (failedIndex !== undefined) sometimes.note(rejected);
       if (outcome === "unknown" && seen.has(writeId))
         sometimes.note("a transaction of unknown outcome had committed");

@@ -8,6 +8,18 @@ import { openScene } from "./scene.ts";
 /** Schedules in which two attempts of a transaction could have different outcomes. */
 export const TRANSACTION_RETRIES: readonly Schedule[] = [
   {
+    name: "a write id does not commit again with another anchor, after many writes of the shared key",
+    catches: ["only-anchor-looks-up-id"],
+    run: async () => {
+      const { stage, primary, secondary, send } = await openScene();
+      await stage.cluster.run(send([put(secondary, "new")]));
+      for (let count = 0; count < 20; count++) await stage.cluster.run(stage.c.put(secondary, "later"));
+      const repeat = send([put(primary, "new"), put(secondary, "new")], { attempt: 2 });
+      stage.expect((await stage.cluster.run(repeat)) === "write-id-reused", "It is refused.");
+      return stage.end();
+    },
+  },
+  {
     name: "a retry of a committed transaction succeeds although the check of its first key fails by now",
     catches: ["rejection-without-anchor"],
     run: async () => {

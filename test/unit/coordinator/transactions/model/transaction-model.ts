@@ -1,67 +1,7 @@
 import type { SeededRng } from "../../../../../src/simulation/adapters/seeded-rng.ts";
 import type { Rule } from "./rules.ts";
 import { FAULTS_END, Scheduler, send, type Process } from "./scheduler.ts";
-
-type Key = 0 | 1 | 2;
-/** The number of the transaction that wrote it; 0 is no value. */
-type Value = number;
-type Intent = { readonly id: string; readonly placedAt: number } & (
-  | { readonly kind: "pending"; readonly primary: Key; readonly staged: Value | undefined }
-  | { readonly kind: "ticket" }
-  | { readonly kind: "committed"; readonly timestamp: number; readonly secondaries: Key[] }
-);
-
-/** Linearizable, as ../../../node/tombstone-gc/register-model.ts shows. */
-interface Register {
-  readonly value: Value;
-  readonly timestamp: number;
-  readonly intents: readonly Intent[];
-  /** The write history: by write id, the commit's timestamp or the rejection. */
-  readonly recent: ReadonlyMap<number, number | "rejected">;
-}
-type Site = Record<Key, Register> & { isFrozen?: true };
-
-interface AttemptPlan {
-  readonly name: string;
-  /** In lock order. */
-  readonly keys: Key[];
-  readonly anchor: Key;
-  readonly isParallel: boolean;
-}
-
-interface LockStep {
-  readonly key: Key;
-  readonly id: string;
-  readonly primary: Key;
-  readonly isAnchor: boolean;
-  readonly isTicket: boolean;
-}
-
-interface Transaction {
-  readonly writeId: number;
-  readonly beganAt: number;
-  readonly checks: ReadonlyMap<Key, Value>;
-  readonly writes: ReadonlyMap<Key, Value>;
-  isRetried?: boolean;
-  validatedAt?: number;
-  committedAt?: number;
-  end?: "acknowledged" | "rejected" | "too old" | "id reused";
-}
-
-const KEYS: readonly Key[] = [0, 1, 2];
-const EMPTY: Register = { value: 0, timestamp: 0, intents: [], recent: new Map() };
-const PATIENCE = 15;
-
-const nameOf = (id: string): string => id.slice(0, id.indexOf("/") + 1);
-const locksOf = ({ intents }: Register) => intents.filter((it) => it.kind === "pending");
-const intentOf = ({ intents }: Register, id: string): Intent | undefined =>
-  intents.find((it) => it.id.startsWith(id));
-
-/** Replaces or removes the one intent that an attempt may have on a key. */
-function withIntent(register: Register, id: string, intent?: Intent): Register {
-  const others = register.intents.filter((it) => nameOf(it.id) !== nameOf(id));
-  return { ...register, intents: intent ? [...others, intent] : others };
-}
+import { EMPTY, intentOf, KEYS, locksOf, nameOf, PATIENCE, withIntent, type AttemptPlan, type Intent, type Key, type LockStep, type Register, type Site, type Transaction, type Value } from "./state.ts";
 
 /**
  * Transactions on three registers, with steps that are delayed and repeated, coordinators that crash, clients that retry,
@@ -192,8 +132,7 @@ export class TransactionModel {
     const { name, keys, anchor } = plan;
     const transaction = this.#transactionOf(name);
     const { primary, isTicket, locks } = this.#locksFor(plan);
-    const reservation = `${name}-`;
-    let [id, timestamp] = [this.#applies("the primary is locked first") ? reservation : name, 0];
+    let [id, timestamp] = [name, 0];
     const held: Key[] = [];
     for (const key of locks) {
       const step = {
@@ -214,33 +153,34 @@ export class TransactionModel {
       if (!step.isTicket) held.push(key);
       [id, timestamp] = [key === primary ? result.id : id, Math.max(timestamp, result.placedAt)];
     }
-    let isValid = true;
-    for (const key of this.#applies("a check is not a plain read") ? [] : keys) {
-      if (locks.includes(key)) continue;
-      const found = yield* send(() => site[key]);
-      isValid &&= found.value === transaction.checks.get(key) && locksOf(found).length === 0;
-      transaction.validatedAt = this.#time.now;
-      this.#time.after(0.1, () => this.#time.spawn(this.#overwriteAndRead(site, [key, primary])));
-    }
+    const isValid = yield* this.#validateByReads(site, transaction, primary, keys.filter((key) => !locks.includes(key)));
     if (isValid) yield* send(() => this.#commit(site, primary, id, timestamp));
     const record = yield* send(() => intentOf(site[primary], id));
     for (const key of keys) yield* this.#resolve(site, key, { id, primary });
     return record?.kind === "committed" ? "committed" : "again";
   }
 
-  /** The primary, and the order of the lock steps. Those before the primary's place reservations. */
+  /** The unsafe alternative to shared locks. With all rules, no key is left for it. */
+  *#validateByReads(site: Site, transaction: Transaction, primary: Key, keys: Key[]): Process<boolean> {
+    let isValid = true;
+    for (const key of keys) {
+      const found = yield* send(() => site[key]);
+      isValid &&= found.value === transaction.checks.get(key) && locksOf(found).length === 0;
+      transaction.validatedAt = this.#time.now;
+      this.#time.after(0.1, () => this.#time.spawn(this.#overwriteAndRead(site, [key, primary])));
+    }
+    return isValid;
+  }
+
+  /** The primary, and the order of the lock steps. */
   #locksFor({ name, keys, isParallel }: AttemptPlan) {
     const written = keys.filter((key) => this.#transactionOf(name).writes.has(key));
     const primary = isParallel ? this.#pick(written) : ((this.#isFinal ? written : keys)[0] ?? 0);
-    const isTicket = isParallel && this.#isFinal && this.#rng.below(2) === 0;
-    const reserved = isParallel ? [] : keys.slice(0, keys.indexOf(primary));
-    const skipped = this.#applies("a reservation is confirmed after the primary's lock")
-      ? []
-      : reserved;
+    const isTicket = this.#isFinal && this.#rng.below(2) === 0;
     const locked = !isParallel || this.#applies("a check is not a plain read") ? keys : written;
-    const others = locked.filter((key) => key !== primary && !skipped.includes(key));
+    const others = locked.filter((key) => key !== primary);
     // Parallel steps take effect in some order.
-    const locks = [...reserved, primary, ...(isParallel ? this.#shuffled(others) : others)];
+    const locks = [primary, ...(isParallel ? this.#shuffled(others) : others)];
     return {
       primary,
       isTicket,
@@ -330,28 +270,17 @@ export class TransactionModel {
 
   /** @returns the attempt's intent, the one in its way, or why it must end */
   #lock(site: Site, step: LockStep) {
-    const { key, primary, isAnchor, isTicket } = step;
+    const { key, primary, isTicket } = step;
     const { value, recent } = site[key];
     const transaction = this.#transactionOf(step.id);
     const [placedAt, staged] = [this.#time.now, transaction.writes.get(key)];
     const isOld = transaction.beganAt <= this.#watermark;
     if (isOld && this.#applies("a lock from before the GC watermark is refused")) return "too old";
     const own = intentOf(site[key], nameOf(step.id));
-    const confirms =
-      key !== primary &&
-      own !== undefined &&
-      (this.#applies("a reservation never replaces a lock")
-        ? step.id.length > own.id.length
-        : step.id !== own.id);
     const found = own ?? this.#blockerOf(site[key], key, staged === undefined && key !== primary);
-    if (found !== undefined && !confirms) return found;
+    if (found !== undefined) return found;
     if (site.isFrozen && this.#applies("a frozen source refuses new intents")) return "frozen";
-    const looksUp =
-      isAnchor ||
-      (staged !== undefined &&
-        this.#hasHistories &&
-        this.#applies("every written key looks the write id up"));
-    const earlier = looksUp ? recent.get(transaction.writeId) : undefined;
+    const earlier = this.#looksUpWriteId(step) ? recent.get(transaction.writeId) : undefined;
     if (earlier !== undefined) return earlier;
     if ((transaction.checks.get(key) ?? value) !== value) return "unmet";
     const isUnique = this.#applies("the primary's id is never placed again");
@@ -366,6 +295,11 @@ export class TransactionModel {
       "a rollback cannot read a register",
     );
     return placed;
+  }
+
+  #looksUpWriteId({ id, key, isAnchor }: LockStep): boolean {
+    const isKnown = this.#hasHistories && this.#transactionOf(id).writes.has(key);
+    return isAnchor || (isKnown && this.#applies("every written key looks the write id up"));
   }
 
   #blockerOf(register: Register, key: Key, isShared: boolean): Intent | undefined {
@@ -390,8 +324,6 @@ export class TransactionModel {
       if (this.#applies("a ticket's commit takes a new timestamp")) timestamp = this.#time.now;
     }
     this.#checkCommit(transaction);
-    const isReserved = KEYS.some((at) => intentOf(site[at], `${nameOf(id)}-`) !== undefined);
-    this.#require(!isReserved, "a commit relies on a reservation, which recovery may drop");
     transaction.committedAt = timestamp;
     this.#takeEffect(transaction.writes);
     this.#apply(site, key, transaction, timestamp);
