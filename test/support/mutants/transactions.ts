@@ -9,7 +9,11 @@ const LIST = "src/core/version/strong/intent-list";
 const ATOMIC_READ = "src/coordinator/transactions/transactions";
 
 const WITHOUT_BALLOT: Edit = { file: STEPS, find: "step.id + hash64(ballot)", replace: "step.id" };
-const ONLY_ANCHOR_LOOKS_UP: Edit = { file: STEPS, find: "step.writes ? this.#lookUpWriteId(", replace: "step.isAnchor ? this.#lookUpWriteId(" };
+const ONLY_ANCHOR_LOOKS_UP: Edit = {
+  file: STEPS,
+  find: "step.writes ? this.#lookUpWriteId(",
+  replace: "step.isAnchor ? this.#lookUpWriteId(",
+};
 const WITHOUT_SECOND_PASS: Edit = {
   file: ATOMIC_READ,
   find: "if (checkedKeys.length <= 1)",
@@ -145,37 +149,94 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     replace: "",
   },
   "only-anchor-looks-up-id": {
-...ONLY_ANCHOR_LOOKS_UP, breaks: "a write id commits again with a body that has another anchor" },
+    ...ONLY_ANCHOR_LOOKS_UP,
+    breaks: "a write id commits again with a body that has another anchor",
+  },
   "release-drops-other-intents": {
-breaks: "the end of one check unlocks the key for all", file: STEPS, find: "intent !== removed", replace: "false", },
+    breaks: "the end of one check unlocks the key for all",
+    file: STEPS,
+    find: "intent !== removed",
+    replace: "false",
+  },
   "checks-take-turns": {
-breaks: "a check waits for the other checks of its key", file: LIST, find: "? isExclusive : locksKey", replace: "? locksKey : locksKey", },
+    breaks: "a check waits for the other checks of its key",
+    file: LIST,
+    find: "? isExclusive : locksKey",
+    replace: "? locksKey : locksKey",
+  },
   "check-ignores-writer": {
-breaks: "a check passes a lock with a staged write", file: LIST, find: "? isExclusive : locksKey", replace: "? () => false : locksKey", also: [{ file: LIST, find: "locks.length === 1 ||", replace: "true ||" }],},
+    breaks: "a check passes a lock with a staged write",
+    file: LIST,
+    find: "? isExclusive : locksKey",
+    replace: "? () => false : locksKey",
+    also: [{ file: LIST, find: "locks.length === 1 ||", replace: "true ||" }],
+  },
   "checks-overtake-writer": {
-breaks: "a stream of checks starves a write", file: "src/coordinator/intents/intent-queue", find: "return ahead !== \"shared\";", replace: "return false;", },
+    breaks: "a stream of checks starves a write",
+    file: "src/coordinator/intents/intent-queue",
+    find: 'return ahead !== "shared";',
+    replace: "return false;",
+  },
   "writer-loses-its-place": {
-breaks: "checks pass a write while it is forwarded again", file: "src/coordinator/intents/intent-queues", find: "if (isExpectedBack &&", replace: "if (false &&", },
+    breaks: "checks pass a write while it is forwarded again",
+    file: "src/coordinator/intents/intent-queues",
+    find: "if (isExpectedBack &&",
+    replace: "if (false &&",
+  },
   "due-value-admits-checks": {
-breaks: "overlapping checks keep an expired lease alive", file: "src/coordinator/strong/proposal", find: "isDue: true", replace: "isDue: false", },
+    breaks: "overlapping checks keep an expired lease alive",
+    file: "src/coordinator/strong/proposal",
+    find: "isDue: true",
+    replace: "isDue: false",
+  },
   "query-ignores-id": {
-breaks: "a reader gets another transaction's intent, and drops a staged write", file: STEPS, find: "step.id === undefined", replace: "step.kind === \"query\"", },
-  "ticket-counts-as-ended": {
-breaks: "a reader drops the staged write of a transaction that has a ticket", file: "src/coordinator/intents/resolve", find: "return \"undecided\";", replace: "if (intent.kind !== \"ticket\") return \"undecided\";", },
+    breaks: "a reader gets another transaction's intent, and drops a staged write",
+    file: STEPS,
+    find: "step.id === undefined",
+    replace: 'step.kind === "query"',
+  },
   "redeem-ignores-locks": {
-breaks: "a ticket's commit changes a locked counter", file: STEPS, find: "return prepared.isDue === true ||", replace: "if (this.#step.redeems) return false; return prepared.isDue === true ||", },
+    breaks: "a ticket's commit changes a locked counter",
+    file: STEPS,
+    find: "return prepared.isDue === true ||",
+    replace: "if (this.#step.redeems) return false; return prepared.isDue === true ||",
+  },
   "redeem-keeps-timestamp": {
-breaks: "a ticket's commit writes a version below the counter's", file: STEPS, find: "Math.max(step.timestamp, assigned.timestamp)", replace: "step.timestamp", },
+    breaks: "a ticket's commit writes a version below the counter's",
+    file: STEPS,
+    find: "Math.max(step.timestamp, assigned.timestamp)",
+    replace: "step.timestamp",
+  },
   "redeem-ignores-bounds": {
-breaks: "two tickets sell the last item twice", file: STEPS, find: "this.#rejectionOf({}, live)", replace: "undefined", },
+    breaks: "two tickets sell the last item twice",
+    file: STEPS,
+    find: "this.#rejectionOf({}, live)",
+    replace: "undefined",
+  },
   "rejected-ticket-stays": {
-breaks: "a copy of a rejected commit step redeems the ticket later", file: STEPS, find: "without(intents, ticket)", replace: "intents", },
+    breaks: "a copy of a rejected commit step redeems the ticket later",
+    file: STEPS,
+    find: "without(intents, ticket)",
+    replace: "intents",
+  },
   "redeem-ignores-write-id": {
-breaks: "two tickets with one write id both commit", file: STEPS, find: "this.#lookUpWriteId(redeems, prepared)", replace: "undefined", },
+    breaks: "two tickets with one write id both commit",
+    file: STEPS,
+    find: "this.#lookUpWriteId(redeems, prepared)",
+    replace: "undefined",
+  },
   "combined-steps-forget-evicted-id": {
-breaks: "a step misses a write id that its own proposal evicts", file: BATCH, find: "historyAfter(prepared)", replace: "prepared.history", },
+    breaks: "a step misses a write id that its own proposal evicts",
+    file: BATCH,
+    find: "historyAfter(prepared)",
+    replace: "prepared.history",
+  },
   "combined-steps-ignore-expiry": {
-breaks: "an increment vanishes with the expired counter that its proposal has unlocked", file: BATCH, find: "before.isDue === true || isUnlocked || hasNewTtl", replace: "false", },
+    breaks: "an increment vanishes with the expired counter that its proposal has unlocked",
+    file: BATCH,
+    find: "before.isDue === true || isUnlocked || hasNewTtl",
+    replace: "false",
+  },
   "transaction-keys-released-early": {
     breaks: "a transaction releases its other keys just before its commit, and so writes only one",
     mode: "strong",

@@ -93,7 +93,8 @@ const SHOP: Program = {
   plan(keys, read, rng) {
     const amount = keys.length < 3 ? 0 : pickOf(rng, [-8, 3, 5]);
     return keys.map((key) => {
-      if (key === "price") return keys.length === 1 ? { key, write: put(0) } : { key, checks: read };
+      if (key === "price")
+        return keys.length === 1 ? { key, write: put(0) } : { key, checks: read };
       const delta = key === "stock" ? 0 - amount : amount;
       if (key === "stock" && rng.below(8) > 0)
         return { key, write: { kind: "increment", delta, min: delta < 0 ? OVERDRAFT : undefined } };
@@ -105,12 +106,18 @@ const SHOP: Program = {
 
 /** Wide transactions, which wait for all keys at once and wound their holders, among transfers between two. */
 const LEDGER: Program = {
-  keys: ["entry", ...Array.from({ length: 16 }, (_, at) => `${at < 4 ? "second/" : ""}entry-${at}`)],
+  keys: [
+    "entry",
+    ...Array.from({ length: 16 }, (_, at) => `${at < 4 ? "second/" : ""}entry-${at}`),
+  ],
   pick: (shuffled, rng) => (rng.below(4) === 0 ? shuffled : shuffled.slice(0, 2)),
   plan(keys, read, rng) {
     const checked = keys.slice(2, 2 + rng.below(3));
     const written = keys.filter((key) => !checked.includes(key));
-    const transfers = written.map((key, at): PlannedStep => ({ key, write: { kind: "increment", delta: at === 0 ? 1 - written.length : 1 } }));
+    const transfers = written.map((key, at): PlannedStep => ({
+      key,
+      write: { kind: "increment", delta: at === 0 ? 1 - written.length : 1 },
+    }));
     return [...transfers, ...checked.map((key) => ({ key, checks: read }))];
   },
   problemOf: problemOfSum,

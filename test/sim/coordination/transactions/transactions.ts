@@ -189,7 +189,8 @@ export class Transactions implements Clients {
       const bytes = disk && fullRecordBytes(disk, address);
       const record = bytes && decodeRecord(address, bytes);
       if (record?.kind !== "record" || record.mode !== "strong") continue;
-      const count = (kind: Intent["kind"]): number => record.intents.filter((it) => it.kind === kind).length;
+      const count = (kind: Intent["kind"]): number =>
+        record.intents.filter((it) => it.kind === kind).length;
       if (count("pending") > 1) sometimes.note("transactions shared a lock");
       if (count("ticket") > 1) sometimes.note("a counter had several tickets");
     }

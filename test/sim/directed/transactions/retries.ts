@@ -13,7 +13,8 @@ export const TRANSACTION_RETRIES: readonly Schedule[] = [
     run: async () => {
       const { stage, primary, secondary, send } = await openScene();
       await stage.cluster.run(send([put(secondary, "new")]));
-      for (let count = 0; count < 20; count++) await stage.cluster.run(stage.c.put(secondary, "later"));
+      for (let count = 0; count < 20; count++)
+        await stage.cluster.run(stage.c.put(secondary, "later"));
       const repeat = send([put(primary, "new"), put(secondary, "new")], { attempt: 2 });
       stage.expect((await stage.cluster.run(repeat)) === "write-id-reused", "It is refused.");
       return stage.end();
@@ -23,10 +24,17 @@ export const TRANSACTION_RETRIES: readonly Schedule[] = [
     name: "a retry of a committed transaction succeeds although the check of its first key fails by now",
     catches: ["rejection-without-anchor"],
     run: async () => {
-      const { stage, primary, secondary, send } = await openScene();
-      const operations = [{ ...at(primary), condition: ABSENT }, put(secondary, "new")];
+      const { stage, primary, secondary, send } = await openScene({ bucket: { n: 1, r: 1, w: 1 } });
+      // With more replicas, the checked key is the primary, and so fails before the anchor is locked.
+      const bucket = parseBucketName("wide");
+      const properties = { mode: "strong", n: 2 } as const;
+      await stage.cluster.run(
+        stage.a.change({ kind: "put", name: bucket, properties, expect: "absent" }),
+      );
+      await stage.advance(1_000);
+      const operations = [{ ...at(primary), bucket, condition: ABSENT }, put(secondary, "new")];
       await stage.cluster.run(send(operations));
-      await stage.cluster.run(stage.a.put(primary, "taken"));
+      await stage.cluster.run(send([{ ...put(primary, "taken"), bucket }], { writeId: undefined }));
       const retry = await stage.cluster.run(send(operations, { attempt: 2 }));
       stage.expect(retry === "ok", "The retry reports the commit.");
       return stage.end();

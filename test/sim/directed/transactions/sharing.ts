@@ -14,7 +14,11 @@ interface HeldTransaction {
 }
 
 /** Runs a transaction up to its commit step. */
-async function untilCommit({ stage, coordinator, send }: Scene, id: string, operations: readonly TransactionOperation[]): Promise<HeldTransaction> {
+async function untilCommit(
+  { stage, coordinator, send }: Scene,
+  id: string,
+  operations: readonly TransactionOperation[],
+): Promise<HeldTransaction> {
   const commit = stage.hold({ kind: "forward", step: "commit", from: coordinator.id });
   const result = send(operations, { writeId: writeIdOf(id) });
   await stage.advance(50);
@@ -25,10 +29,13 @@ async function untilCommit({ stage, coordinator, send }: Scene, id: string, oper
   return { commit, finish };
 }
 
-/** Delivers steps while the proposer of the scene's primary key is busy, so that they share its next proposal. */
-async function combine({ stage, primary }: Scene, steps: readonly Hold[]): Promise<void> {
-  const votes = stage.hold({ kind: ["read", "digest", "promise", "accept"], key: storageKeyOf(primary) });
-  const busy = stage.a.delete(primary, { condition: { ifMatch: ['"1-1"'] } });
+/** Delivers steps while the proposer of the scene's secondary key is busy, so that they share its next proposal. */
+async function combine({ stage, secondary }: Scene, steps: readonly Hold[]): Promise<void> {
+  const votes = stage.hold({
+    kind: ["read", "digest", "promise", "accept"],
+    key: storageKeyOf(secondary),
+  });
+  const busy = stage.c.delete(secondary, { condition: { ifMatch: ['"1-1"'] } });
   void busy.catch(() => undefined);
   for (const hold of [...steps, votes]) {
     await stage.advance(5);
@@ -60,7 +67,9 @@ export const SHARED_LOCKS: readonly Schedule[] = [
       const scene = await openScene();
       const { stage, primary, send } = scene;
       const writer = await untilCommit(scene, "writer", [put(primary, "new")]);
-      const reader = send([{ ...at(primary), condition: ABSENT }, put("x", "new")], { via: stage.a });
+      const reader = send([{ ...at(primary), condition: ABSENT }, put("x", "new")], {
+        via: stage.a,
+      });
       await stage.advance(100);
       await writer.finish();
       stage.expect((await stage.cluster.run(reader)) === "condition-unmet", "It sees the write.");
@@ -93,7 +102,9 @@ export const SHARED_LOCKS: readonly Schedule[] = [
     run: async () => {
       const scene = await openScene();
       const { stage, primary, send } = scene;
-      const { version } = await stage.cluster.run(stage.a.put(primary, "lease", { ttlSeconds: 0.3 }));
+      const { version } = await stage.cluster.run(
+        stage.a.put(primary, "lease", { ttlSeconds: 0.3 }),
+      );
       const check = { ...at(primary), condition: { ifMatch: [etagOf(version)] } };
       const first = await untilCommit(scene, "first", [check, put("x", "new")]);
       await stage.advance(350);
@@ -106,19 +117,22 @@ export const SHARED_LOCKS: readonly Schedule[] = [
   },
 ];
 
-/** Schedules in which a counter changes between a transaction's ticket and its commit. */
+/**
+ * Schedules in which a counter changes between a transaction's ticket and its commit. The counter is last in lock
+ * order, so that the attempt keeps waiting for its commit step.
+ */
 export const TICKETS: readonly Schedule[] = [
   {
     name: "a read leaves the staged write of a transaction with the second ticket",
     catches: ["query-ignores-id", "ticket-counts-as-ended"],
     run: async () => {
       const scene = await openScene();
-      const { stage, primary, read } = scene;
-      const first = await untilCommit(scene, "first", [add(primary, 1), put("x", "new")]);
-      const second = await untilCommit(scene, "second", [add(primary, 1), put("y", "new")]);
+      const { stage, secondary: counter, read } = scene;
+      const first = await untilCommit(scene, "first", [add(counter, 1), put("x", "new")]);
+      const second = await untilCommit(scene, "second", [add(counter, 1), put("y", "new")]);
       stage.expect((await read("y")) === undefined, "Nothing has committed yet.");
       for (const { finish } of [first, second]) await finish();
-      stage.expect((await read(primary)) === "2", "Both have counted.");
+      stage.expect((await read(counter)) === "2", "Both have counted.");
       stage.expect((await read("y")) === "new", "The second has written both keys.");
       return stage.end();
     },
@@ -128,14 +142,16 @@ export const TICKETS: readonly Schedule[] = [
     catches: ["redeem-ignores-locks", "redeem-keeps-timestamp"],
     run: async () => {
       const scene = await openScene();
-      const { stage, primary, read } = scene;
-      const order = await untilCommit(scene, "order", [add(primary, 1), put("x", "new")]);
-      const restock = await untilCommit(scene, "restock", [put(primary, "100"), put("y", "new")]);
+      const { stage, secondary: counter, read } = scene;
+      const order = await untilCommit(scene, "order", [add(counter, 1), put("x", "new")]);
+      const restock = await untilCommit(scene, "restock", [put(counter, "100"), put("y", "new")]);
       order.commit.release();
       await stage.advance(50);
       for (const { finish } of [restock, order]) await finish();
-      stage.expect((await read(primary)) === "101", "The counter has both writes.");
-      const [ordered = 0, restocked = 0] = ["x", "y"].map((key) => stage.a.register(key)?.timestamp);
+      stage.expect((await read(counter)) === "101", "The counter has both writes.");
+      const [ordered = 0, restocked = 0] = ["x", "y"].map(
+        (key) => stage.a.register(key)?.timestamp,
+      );
       stage.expect(ordered > restocked, "The later one has the higher timestamp.");
       return stage.end();
     },
@@ -145,20 +161,20 @@ export const TICKETS: readonly Schedule[] = [
     catches: ["redeem-ignores-bounds", "rejected-ticket-stays"],
     run: async () => {
       const scene = await openScene();
-      const { stage, primary, hold, send, read } = scene;
+      const { stage, secondary: counter, hold, send, read } = scene;
       const { cluster, a } = stage;
-      await cluster.run(a.put(primary, "1"));
+      await cluster.run(a.put(counter, "1"));
       const lock = hold("lock", "x");
-      const copy = hold("commit", primary, { holdsCopy: true });
-      const result = send([add(primary, -1, 0), put("x", "new")]);
+      const copy = hold("commit", counter, { holdsCopy: true });
+      const result = send([add(counter, -1, 0), put("x", "new")]);
       await stage.advance(50);
-      await cluster.run(a.put(primary, "0"));
+      await cluster.run(a.put(counter, "0"));
       lock.release();
       stage.expect((await cluster.run(result)) === "counter-limit", "It is sold out.");
-      await cluster.run(a.put(primary, "5"));
+      await cluster.run(a.put(counter, "5"));
       copy.release();
       await stage.advance(50);
-      stage.expect((await read(primary)) === "5", "A copy of the commit takes nothing.");
+      stage.expect((await read(counter)) === "5", "A copy of the commit takes nothing.");
       return stage.end();
     },
   },
@@ -167,14 +183,14 @@ export const TICKETS: readonly Schedule[] = [
     catches: ["redeem-ignores-write-id", "combined-steps-forget-evicted-id"],
     run: async () => {
       const scene = await openScene();
-      const { stage, primary, send, read } = scene;
-      const other = await untilCommit(scene, "other", [add(primary, 1), put("x", "new")]);
-      const repeat = await untilCommit(scene, "t", [add(primary, 10), put("y", "new")]);
-      await stage.cluster.run(send([add(primary, 10), put("z", "new")], { via: stage.a }));
-      for (let count = 0; count < 15; count++) await stage.cluster.run(stage.a.put(primary, "0"));
+      const { stage, secondary: counter, send, read } = scene;
+      const other = await untilCommit(scene, "other", [add(counter, 1), put("x", "new")]);
+      const repeat = await untilCommit(scene, "t", [add(counter, 10), put("y", "new")]);
+      await stage.cluster.run(send([add(counter, 10), put("z", "new")], { via: stage.a }));
+      for (let count = 0; count < 15; count++) await stage.cluster.run(stage.a.put(counter, "0"));
       await combine(scene, [other.commit, repeat.commit]);
       stage.expect((await repeat.finish()) === "write-id-reused", "The repeat is refused.");
-      stage.expect((await read(primary)) === "1", "Only the other one has counted.");
+      stage.expect((await read(counter)) === "1", "Only the other one has counted.");
       return stage.end();
     },
   },
@@ -183,18 +199,18 @@ export const TICKETS: readonly Schedule[] = [
     catches: ["combined-steps-ignore-expiry"],
     run: async () => {
       const scene = await openScene();
-      const { stage, primary, hold, read } = scene;
-      await stage.cluster.run(stage.a.put(primary, "7", { ttlSeconds: 0.3 }));
-      const order = await untilCommit(scene, "order", [add(primary, 1), put("x", "new")]);
-      const check = { ...at(primary), condition: { ifMatch: ["*"] } };
+      const { stage, secondary: counter, hold, read } = scene;
+      await stage.cluster.run(stage.a.put(counter, "7", { ttlSeconds: 0.3 }));
+      const order = await untilCommit(scene, "order", [add(counter, 1), put("x", "new")]);
+      const check = { ...at(counter), condition: { ifMatch: ["*"] } };
       const reader = await untilCommit(scene, "reader", [check, put("y", "new")]);
-      const release = hold("release", primary);
-      await stage.advance(250);
+      const release = hold("release", counter);
+      // Only steps with similar deadlines are combined, so the release is sent now.
       reader.commit.release();
-      await stage.advance(50);
+      await stage.advance(300);
       await combine(scene, [release, order.commit]);
       stage.expect((await order.finish()) === "ok", "The increment commits.");
-      stage.expect((await read(primary)) === "1", "It has begun a new counter.");
+      stage.expect((await read(counter)) === "1", "It has begun a new counter.");
       return stage.end();
     },
   },

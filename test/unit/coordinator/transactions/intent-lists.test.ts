@@ -3,9 +3,23 @@ import { IntentQueue, type Waiter } from "../../../../src/coordinator/intents/in
 import { NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
 import { decodeRecord } from "../../../../src/core/version/record.ts";
 import { NO_BALLOT } from "../../../../src/core/version/strong/ballot.ts";
-import { blockersOf, INTENTS_MAX, intentsBytes, type Claim } from "../../../../src/core/version/strong/intent-list.ts";
-import { intentBytes, keyTextOf, mayWound, wideName, type Intent } from "../../../../src/core/version/strong/intent.ts";
-import { encodeStrong, type StrongRecord } from "../../../../src/core/version/strong/strong-record.ts";
+import {
+  blockersOf,
+  INTENTS_MAX,
+  intentsBytes,
+  type Claim,
+} from "../../../../src/core/version/strong/intent-list.ts";
+import {
+  intentBytes,
+  keyTextOf,
+  mayWound,
+  wideName,
+  type Intent,
+} from "../../../../src/core/version/strong/intent.ts";
+import {
+  encodeStrong,
+  type StrongRecord,
+} from "../../../../src/core/version/strong/strong-record.ts";
 import { OpenIntents } from "../../../../src/node/store/indexes/open-intents.ts";
 import type { Clock } from "../../../../src/ports/clock.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
@@ -18,7 +32,12 @@ const SHARED: Intent = { ...BASE, kind: "pending", id: "shared/1", primary: OTHE
 const COMMITTED: Intent = { ...BASE, kind: "committed", id: "committed/1", secondaries: [OTHER] };
 
 function registerOf(...intents: Intent[]): StrongRecord {
-  return encodeStrong(KEY, { promised: NO_BALLOT, accepted: NO_BALLOT, registerValue: undefined, intents });
+  return encodeStrong(KEY, {
+    promised: NO_BALLOT,
+    accepted: NO_BALLOT,
+    registerValue: undefined,
+    intents,
+  });
 }
 
 function copiesOf(intent: Intent, length: number): Intent[] {
@@ -64,7 +83,13 @@ function wokenOf(...waiters: (Partial<Waiter> & { claim: Claim })[]): readonly n
   const queue = new IntentQueue();
   const woken: number[] = [];
   for (const [at, waiter] of waiters.entries())
-    queue.add({ name: `${at}/`, beganAtMs: at, wounds: false, wake: () => woken.push(at), ...waiter });
+    queue.add({
+      name: `${at}/`,
+      beganAtMs: at,
+      wounds: false,
+      wake: () => woken.push(at),
+      ...waiter,
+    });
   queue.wake();
   return woken;
 }
@@ -80,7 +105,11 @@ describe("a free key goes to", () => {
     const [older, younger] = [`${wideName(35, "z")}/`, `${wideName(36, "a")}/`];
     const wide = [younger, older].map((name) => ({ claim: exclusive.claim, name, wounds: true }));
     expect(wokenOf(exclusive, ...wide)).toEqual([2]);
-    expect([older, `${younger}1`, "small/1"].map((id) => mayWound(younger, id))).toEqual([false, false, true]);
+    expect([older, `${younger}1`, "small/1"].map((id) => mayWound(younger, id))).toEqual([
+      false,
+      false,
+      true,
+    ]);
     expect(mayWound(older, younger)).toBe(true);
   });
 });

@@ -60,4 +60,3 @@ export function withIntent(register: Register, id: string, intent?: Intent): Reg
   const others = register.intents.filter((it) => nameOf(it.id) !== nameOf(id));
   return { ...register, intents: intent ? [...others, intent] : others };
 }
-

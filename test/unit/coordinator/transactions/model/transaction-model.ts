@@ -1,7 +1,23 @@
 import type { SeededRng } from "../../../../../src/simulation/adapters/seeded-rng.ts";
 import type { Rule } from "./rules.ts";
 import { FAULTS_END, Scheduler, send, type Process } from "./scheduler.ts";
-import { EMPTY, intentOf, KEYS, locksOf, nameOf, PATIENCE, withIntent, type AttemptPlan, type Intent, type Key, type LockStep, type Register, type Site, type Transaction, type Value } from "./state.ts";
+import {
+  EMPTY,
+  intentOf,
+  KEYS,
+  locksOf,
+  nameOf,
+  PATIENCE,
+  withIntent,
+  type AttemptPlan,
+  type Intent,
+  type Key,
+  type LockStep,
+  type Register,
+  type Site,
+  type Transaction,
+  type Value,
+} from "./state.ts";
 
 /**
  * Transactions on three registers, with steps that are delayed and repeated, coordinators that crash, clients that retry,
@@ -153,7 +169,12 @@ export class TransactionModel {
       if (!step.isTicket) held.push(key);
       [id, timestamp] = [key === primary ? result.id : id, Math.max(timestamp, result.placedAt)];
     }
-    const isValid = yield* this.#validateByReads(site, transaction, primary, keys.filter((key) => !locks.includes(key)));
+    const isValid = yield* this.#validateByReads(
+      site,
+      transaction,
+      primary,
+      keys.filter((key) => !locks.includes(key)),
+    );
     if (isValid) yield* send(() => this.#commit(site, primary, id, timestamp));
     const record = yield* send(() => intentOf(site[primary], id));
     for (const key of keys) yield* this.#resolve(site, key, { id, primary });
@@ -161,7 +182,12 @@ export class TransactionModel {
   }
 
   /** The unsafe alternative to shared locks. With all rules, no key is left for it. */
-  *#validateByReads(site: Site, transaction: Transaction, primary: Key, keys: Key[]): Process<boolean> {
+  *#validateByReads(
+    site: Site,
+    transaction: Transaction,
+    primary: Key,
+    keys: Key[],
+  ): Process<boolean> {
     let isValid = true;
     for (const key of keys) {
       const found = yield* send(() => site[key]);
