@@ -42,6 +42,20 @@ import type { Strategy } from "./strategy.ts";
 // third rule, the same write could find `alice` without the commit record, take the transaction for aborted, and drop
 // the credit too.
 
+/** A first attempt waits out of lock order for as long as this many of its steps take. Holders need about three. */
+const OUT_OF_ORDER_STEPS = 4;
+const OUT_OF_ORDER_MS_MIN = 10;
+
+interface AttemptOptions {
+  /** Unique among all attempts of all nodes. */
+  readonly name: string;
+  /** How long others wait for its intents before they abort it. */
+  readonly patienceMs: number;
+  /** How many attempts the request has made before. */
+  readonly restarts: number;
+  readonly strategy: Strategy;
+}
+
 export interface AttemptModules extends StepModules {
   readonly admission: Pick<Admission, "runInBackground">;
 }
@@ -57,8 +71,8 @@ export class Attempt {
   hasNoEarlierCommit = false;
   readonly #plan: TransactionPlan;
   readonly #modules: AttemptModules;
-  /** How long others wait for its intents before they abort it. */
   readonly #patienceMs: number;
+  readonly #restarts: number;
   readonly #strategy: Strategy;
   /**
    * The id of its intents. It starts as `name/`, and the primary's proposer appends a hash of its ballot. So if a
@@ -72,18 +86,19 @@ export class Attempt {
   #timestamp = NO_TIMESTAMP;
   /** A lock has failed for good, so those that still wait give up. */
   #hasFailed = false;
+  #fastestLockMs = Infinity;
   /** What each locked key of a full bucket would add to it. */
   readonly #growthBytes = new Map<RecordKey, number>();
 
-  /** @param name unique among all attempts of all nodes */
   constructor(
-    { name, patienceMs, strategy }: { name: string; patienceMs: number; strategy: Strategy },
+    { name, patienceMs, restarts, strategy }: AttemptOptions,
     plan: TransactionPlan,
     modules: AttemptModules,
   ) {
     this.#strategy = strategy;
     this.#id = `${strategy.order === "wide" ? wideName(plan.beganAtMs, name) : name}/`;
     this.#patienceMs = patienceMs;
+    this.#restarts = restarts;
     this.#plan = plan;
     this.#modules = modules;
   }
@@ -113,14 +128,50 @@ export class Attempt {
     const { primary, claim } = this.#strategy;
     const primaryEnd = await this.#lock(primary, claim === "try" ? "try" : "wait");
     if (primaryEnd !== undefined) return primaryEnd;
-    return lockSecondaries(this.#plan.participants, this.#strategy, (participant, mode) =>
-      this.#lock(participant, mode).catch((error: unknown) => {
+    return lockSecondaries(this.#plan.participants, this.#strategy, (participant, mode) => {
+      const locking = this.#lock(participant, mode).catch((error: unknown) => {
         if (error instanceof KeyLockedError && this.#givesUp(mode))
           return this.#conflictAt(participant);
         this.#hasFailed = true;
         throw error;
-      }),
-    );
+      });
+      return mode === "wait-once"
+        ? this.#outOfOrder(locking, () => this.#conflictAfterAbort())
+        : locking;
+    });
+  }
+
+  /**
+   * Awaits a step whose key's holder may be waiting for this attempt. If it takes too long, the attempt aborts itself
+   * to break that cycle. Each restart allows more time, in case the holders are merely slow.
+   *
+   * @param ifAborted gives the result instead of the step
+   */
+  async #outOfOrder<T>(step: Promise<T>, ifAborted: () => Promise<T>): Promise<T> {
+    const firstMs = Math.max(OUT_OF_ORDER_MS_MIN, OUT_OF_ORDER_STEPS * this.#fastestLockMs);
+    let result = step;
+    const timer = this.#modules.clock.after(firstMs * (1 + this.#restarts / 2), () => {
+      result = this.#abort().then((isAborted) => (isAborted ? ifAborted() : step));
+    });
+    // Even after an abort, or a lock could be placed after the attempt's last release.
+    await Promise.allSettled([step]);
+    timer.cancel();
+    return result;
+  }
+
+  /** If another transaction has taken the primary at once, it was waiting for it. */
+  async #conflictAfterAbort(): Promise<AttemptEnd> {
+    const query = { key: this.#strategy.primary.key, step: { kind: "query" } } as const;
+    const found = await runStep(query, this.#plan, this.#modules).catch(leaveToRecovery);
+    return { kind: "conflict", obstacle: found?.intent === undefined ? "earlier-key" : "primary" };
+  }
+
+  /** @returns true if the primary's intent was still there, so that the attempt has not committed, and never will */
+  async #abort(): Promise<boolean> {
+    const { primary } = this.#strategy;
+    const release = { key: primary.key, step: { kind: "release", id: this.#id } } as const;
+    const result = await runStep(release, this.#plan, this.#modules).catch(leaveToRecovery);
+    return result?.isApplied === true;
   }
 
   /** Whether a lock that has waited in vain is not sent again. */
@@ -153,6 +204,7 @@ export class Attempt {
     };
     this.#possiblyLocked.add(participant);
     const scope = { configVersion, until, triesUntil: locksUntil, span };
+    const sentAt = this.#modules.clock.now();
     const result = await runStep({ key, step, write, afterWait }, scope, this.#modules);
     const { intent, growthBytes } = result;
     if (intent === undefined || intent.kind === "committed" || !intent.id.startsWith(this.#id)) {
@@ -160,6 +212,7 @@ export class Attempt {
       return this.#refusalIn(result, participant) ?? this.#conflictAt(participant);
     }
     this.#id = intent.id;
+    this.#fastestLockMs = Math.min(this.#fastestLockMs, this.#modules.clock.now() - sentAt);
     // A ticket proves nothing: an earlier attempt may have one too, and commit with it.
     if (intent.kind === "ticket") return undefined;
     if (growthBytes !== undefined) this.#growthBytes.set(key, growthBytes);
@@ -231,7 +284,12 @@ export class Attempt {
     const redeems = { contentHash: plan.contentHash, isAnchor: primary === plan.anchor };
     const step = { ...commit, redeems };
     try {
-      return await runStep({ key, step, write, afterWait: () => undefined }, plan, modules);
+      const redeeming = runStep({ key, step, write, afterWait: () => undefined }, plan, modules);
+      if (primary === plan.participants.at(-1)) return await redeeming;
+      return await this.#outOfOrder(redeeming, async () => {
+        await this.#release(plan.participants.filter((one) => one !== primary));
+        return { isApplied: true };
+      });
     } catch (error) {
       if (!(error instanceof KeyLockedError)) throw error;
       return runStep({ key, step: { kind: "release", id: commit.id } }, plan, modules);

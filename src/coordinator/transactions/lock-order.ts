@@ -31,11 +31,8 @@ export async function lockSecondaries(
   const secondaries = participants.filter((one) => one !== primary);
   if (order === "wide") return decisiveEnd(await lockAtOnce(secondaries, "wound"));
   const earlier = keysBeforeLock(participants, strategy);
-  let waitsFrom = earlier.length;
-  if (order === "sequential") {
-    const end = decisiveEnd(await lockAtOnce(earlier, "wait-once"));
-    if (end !== undefined) return end;
-  } else if (secondaries.length > 1 || earlier.length > 0) {
+  let waitsFrom = 0;
+  if (order === "parallel" && (secondaries.length > 1 || earlier.length > 0)) {
     const ends = await lockAtOnce(secondaries, "try");
     const end = decisiveEnd(ends);
     if (end?.kind !== "conflict") return end;
@@ -44,7 +41,7 @@ export async function lockSecondaries(
     if (holdsLaterKey) return end;
   }
   for (const participant of secondaries.slice(waitsFrom)) {
-    const end = await lock(participant, "wait");
+    const end = await lock(participant, earlier.includes(participant) ? "wait-once" : "wait");
     if (end !== undefined) return end;
   }
   return undefined;

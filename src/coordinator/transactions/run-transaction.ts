@@ -57,7 +57,11 @@ export async function runTransaction(
       // A waiter has aborted an attempt as too slow, so ask the waiters for more patience.
       const patienceMs = setbacks.includes("lost") ? PATIENCE_MS_MAX : PATIENCE_MS;
       const name = modules.generateWriteId();
-      const attempt = new Attempt({ name, patienceMs, strategy }, plan, modules);
+      const attempt = new Attempt(
+        { name, patienceMs, restarts: setbacks.length, strategy },
+        plan,
+        modules,
+      );
       const end = await attempt.run(whileLocked).finally(() => {
         // This request's earlier attempts cannot commit any more, so the anchor's verdict on them is final.
         if (attempt.hasNoEarlierCommit) mayHaveCommitted = false;

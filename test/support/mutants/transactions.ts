@@ -117,6 +117,14 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     file: ATTEMPT,
     find: 'return runStep({ key, step: { kind: "release", id: commit.id } }, plan, modules);',
     replace: "return { isApplied: true };",
+    also: [{ file: ATTEMPT, find: "this.#abort().then(", replace: "Promise.resolve(false).then(" }],
+  },
+  "abort-assumed": {
+    breaks:
+      "an attempt whose commit is slow to respond drops its other keys, although it has committed",
+    file: ATTEMPT,
+    find: "return result?.isApplied === true;",
+    replace: "return true;",
   },
   "refused-ticket-commits": {
     breaks: "a commit step that has only removed the ticket counts as a commit",

@@ -154,6 +154,25 @@ test("two transactions that each increment what the other puts both commit", asy
   expect(new Set(values)).toEqual(new Set(["10", "11"]));
 });
 
+test.each([
+  { verb: "check", use: check },
+  { verb: "increment", use: (key: string) => add(key, 1) },
+])(
+  "2 ms apart, two clients that $verb what the other puts never stall for 200 ms",
+  async ({ use }) => {
+    const cluster = await openStrong();
+    await cluster.run(transact(cluster.node(1), [put(FIRST, "1"), put(LAST, "1")]));
+    const client = async (number: number, used: string, written: string): Promise<void> => {
+      for (let round = 0; round < 20; round++) {
+        const begun = cluster.time.now();
+        await transact(cluster.node(number), [use(used), put(written, "1")]);
+        expect(cluster.time.now() - begun).toBeLessThan(200);
+      }
+    };
+    await cluster.run(Promise.all([client(1, LAST, FIRST), client(2, FIRST, LAST)]));
+  },
+);
+
 describe.skipIf(!needsPreviousReleases())("beside release 0.8.0,", () => {
   test.each([2, 6])(
     "%i clients that check what the others write keep three quarters of its rate",
