@@ -137,6 +137,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     file: RUN,
     find: "throw mayHaveCommitted ?",
     replace: 'throw mayHaveCommitted || setbacks.includes("lost") ?',
+    also: [{ file: "src/core/in-doubt", find: " || error.data.index !== undefined", replace: "" }],
   },
   "rejection-without-anchor": {
     breaks: "a retry is rejected without looking for an earlier attempt's commit",

@@ -3,7 +3,7 @@ import { etagOf } from "../../../../src/core/version/etag.ts";
 import { REPAIR } from "../../../../src/core/version/strong/condition.ts";
 import { failureOf } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
-import { ABSENT, at, put } from "../../../unit/coordinator/transactions/support.ts";
+import { ABSENT, at, put, transact } from "../../../unit/coordinator/transactions/support.ts";
 import type { Hold } from "../hold.ts";
 import type { Schedule } from "../schedule.ts";
 import { FAST_GC } from "../tombstone-gc.ts";
@@ -16,7 +16,9 @@ async function overtake(holdsOf: (scene: Scene) => readonly Hold[]): Promise<rea
   const holds = holdsOf(scene);
   const result = send([put(primary, "new"), put(secondary, "new")]);
   await stage.advance(50);
-  await stage.cluster.run(stage.c.put(secondary, "overtaking"));
+  // A wide transaction aborts it early, while the steps that are held back are still within their deadlines.
+  const padding = Array.from({ length: 16 }, (_, i) => put(`padding-${i}`, ""));
+  await stage.cluster.run(transact(stage.c, [put(secondary, "overtaking"), ...padding]));
   for (const hold of holds) {
     hold.release();
     await stage.advance(50);

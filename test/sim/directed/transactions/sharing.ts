@@ -124,7 +124,7 @@ export const SHARED_LOCKS: readonly Schedule[] = [
 export const TICKETS: readonly Schedule[] = [
   {
     name: "a read leaves the staged write of a transaction with the second ticket",
-    catches: ["query-ignores-id", "ticket-counts-as-ended"],
+    catches: ["query-ignores-id", "reader-queries-any-intent"],
     run: async () => {
       const scene = await openScene();
       const { stage, secondary: counter, read } = scene;

@@ -11,7 +11,7 @@ import { openScene } from "./scene.ts";
 export const TICKET_COMMITS: readonly Schedule[] = [
   {
     name: "a read keeps the staged write of a transaction that has a ticket",
-    catches: ["ticket-counts-as-ended", "reader-queries-any-intent"],
+    catches: ["ticket-counts-as-ended"],
     run: async () => {
       const { stage, primary: order, secondary: counter, hold, send, read } = await openScene();
       const commit = hold("commit", counter);
