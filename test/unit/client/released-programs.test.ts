@@ -142,7 +142,8 @@ test("every client.admin method of 0.7.0 can still be called directly on the cli
   await using client = new KvClient({ endpoints: await FakeNode.closedUrl() });
   // The first name is "constructor".
   const [, ...all] = Object.getOwnPropertyNames(Object.getPrototypeOf(client.admin));
-  const names = all.filter((name) => !["startCompaction", "compactionStatus"].includes(name));
+  const later = ["startCompaction", "compactionStatus", "users", "exportUsers", "replaceUsers"];
+  const names = all.filter((name) => !later.includes(name));
   expect(names).toContain("putBucket");
   for (const name of names as "putBucket"[]) {
     const spy = vi.spyOn(client.admin, name).mockResolvedValue(name as never);
