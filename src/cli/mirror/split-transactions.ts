@@ -55,17 +55,13 @@ export async function reportSplits(
   context: MirrorContext,
 ): Promise<SplitsOf> {
   const { output, shell } = context;
-  const sources = frozen.filter(({ role }) => role === "source");
-  const buckets = sources.map(({ bucket }) => bucket);
-  const keys = await recentKeys(buckets, riskBeginsAtMs(sources), context).catch(
-    async (error: unknown) => {
-      shell.signal.throwIfAborted();
-      await output.warn(
-        `transactions that the failover has split cannot be named: ${errorLine(error)}`,
-      );
-      return [];
-    },
-  );
+  const keys = await keysOfOldSources(frozen, context).catch(async (error: unknown) => {
+    shell.signal.throwIfAborted();
+    await output.warn(
+      `transactions that the failover has split cannot be named: ${errorLine(error)}`,
+    );
+    return [];
+  });
   const splits = splitsIn(keys);
   for (const parts of splits.slice(0, SHOWN_MAX)) await output.warn(splitText(parts));
   if (splits.length > SHOWN_MAX)
@@ -81,6 +77,20 @@ export async function reportSplits(
     }
   }
   return (bucket, keyBase64) => byKey.get(`${bucket} ${keyBase64}`);
+}
+
+/** Includes the buckets that await their own reseed, because this one deletes the evidence for their transactions. */
+async function keysOfOldSources(
+  frozen: readonly MirrorStatus[],
+  context: MirrorContext,
+): Promise<BucketKey[]> {
+  if (!frozen.some(({ role }) => role === "source")) return [];
+  const others = (await context.client.list()).mirrors.filter(
+    ({ bucket, state }) => state === "diverged" && !context.buckets.includes(bucket),
+  );
+  const sources = [...frozen, ...others].filter(({ role }) => role === "source");
+  const buckets = sources.map(({ bucket }) => bucket);
+  return recentKeys(buckets, riskBeginsAtMs(sources), context);
 }
 
 function riskBeginsAtMs(statuses: readonly MirrorStatus[]): number {

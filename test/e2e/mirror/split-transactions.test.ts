@@ -54,7 +54,8 @@ test("a forced failover lists the keys at risk, and the reseed names the missing
 
   for (const bucket of buckets) await a.until(bucket, ({ state }) => state === "diverged");
   const file = join(folder, "saved.jsonl");
-  const said = await run(a, "mirror", "reseed", "--all", "--save", file, "--yes");
+  // The transaction's other parts are in a bucket that is not reseeded yet.
+  const said = await run(a, "mirror", "reseed", "stock", "--save", file, "--yes");
   expect(said.split("\n").filter((line) => line.includes("transaction"))).toEqual([
     "kv: a transaction was split: the peer has orders 'cart', orders 'split', and lacks stock 'lamp'",
   ]);
