@@ -33,9 +33,18 @@ export class BackupWriter {
 
   /** Drops the bucket's blocks so far from the manifest. Their bytes stay in the file. */
   async forget(bucket: string): Promise<void> {
-    await this.#end();
-    await this.#previousWrite;
+    await this.#flush();
     this.#blocks = this.#blocks.filter((block) => block.bucket !== bucket);
+  }
+
+  /** @returns a function that undoes every later `add` and `forget` */
+  async checkpoint(): Promise<() => Promise<void>> {
+    await this.#flush();
+    const blocks = [...this.#blocks];
+    return async () => {
+      await this.#flush();
+      this.#blocks = blocks;
+    };
   }
 
   async add(row: Row): Promise<void> {
@@ -47,11 +56,15 @@ export class BackupWriter {
 
   /** @returns the size of the backup in bytes. */
   async finish(about: Omit<Manifest, "blocks">): Promise<number> {
-    await this.#end();
-    await this.#previousWrite;
+    await this.#flush();
     const manifest = await compress(`${JSON.stringify({ ...about, blocks: this.#blocks })}\n`);
     await this.#append(endOf(await this.#place(manifest)));
     return this.#at;
+  }
+
+  async #flush(): Promise<void> {
+    await this.#end();
+    await this.#previousWrite;
   }
 
   async #end(): Promise<void> {

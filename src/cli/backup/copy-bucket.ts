@@ -32,7 +32,7 @@ export type ReadKey = (bucket: string, key: Uint8Array) => Promise<ReadResult>;
 
 export interface CopyModules {
   readonly client: Pick<KvClient, "list" | "changesPage">;
-  readonly writer: Pick<BackupWriter, "begin" | "add" | "forget">;
+  readonly writer: Pick<BackupWriter, "begin" | "add" | "checkpoint" | "forget">;
   readonly time: Pick<NodeTime, "before">;
   readonly findDeleted?: FindDeleted | undefined;
   readonly signal: AbortSignal;
@@ -120,10 +120,22 @@ export class BucketCopier {
     this.#cursor = cursor;
   }
 
-  /** Brings the whole copy up to date. */
+  /** Like `finish`, but lists a `strong` bucket without a change feed again. If it fails, the copy stays as it was. */
   async refresh(): Promise<void> {
-    if (this.#cursor === undefined) await this.#list();
-    await this.finish();
+    const before = this.copied;
+    const rollBack = await this.#modules.writer.checkpoint();
+    try {
+      if (this.#cursor === undefined && this.#bucket.mode === "strong") await this.#list();
+      await this.finish();
+    } catch (error) {
+      await rollBack();
+      this.#cursor = before.cursor;
+      this.#isFullCopy = before.isWhole;
+      this.#fullCopyReason = before.fullCopyReason;
+      this.#fromMs = before.fromMs;
+      this.#rows = before.rows;
+      throw error;
+    }
   }
 
   /** Adds the current state of these keys, given in base64url. The cursor stays, so the next increment repeats them. */

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { basename } from "node:path";
 import type { Bucket, KvClient } from "../../client/client.ts";
-import { hasCode } from "../../core/errors.ts";
+import { hasCode, KvError } from "../../core/errors.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { VERSION } from "../../core/releases/build.ts";
 import { isTransient } from "../exit-code.ts";
@@ -130,6 +130,8 @@ class Copying {
   readonly #copiers = new Map<string, BucketCopier>();
   #buckets: readonly Bucket[] = [];
   #isTracking = false;
+  /** A failed request no longer ends the backup, so it must leave no half-copied bucket in it. */
+  #isCompleting = false;
 
   constructor(earlier: Chain | undefined, modules: CopyingModules) {
     this.#earlier = earlier;
@@ -170,6 +172,7 @@ class Copying {
     const { tracker, transactions } = this.#modules;
     if (tracker === undefined || transactions === undefined || this.#strong.length === 0)
       return undefined;
+    this.#isCompleting = true;
     const reason =
       (await completeTransactions(this, { ...transactions, tracker })) ?? this.#missingParts();
     this.#checkNotEmpty();
@@ -183,15 +186,8 @@ class Copying {
       for (const bucket of this.#buckets.filter(({ name }) => !known.has(name)))
         await this.#attempt(bucket, (copier) => copier.finish());
     }
-    for (const [name, ofBucket] of keys) {
-      try {
-        await this.copierOf(name)?.reread(ofBucket, read);
-      } catch (error) {
-        // A bucket that has become unavailable keeps its copy.
-        if (!hasCode(error, "bucket-not-found")) throw error;
-        await this.#leaveOut(name, error);
-      }
-    }
+    for (const [name, ofBucket] of keys)
+      await this.#amend(name, (copier) => copier.reread(ofBucket, read));
   }
 
   async recopy(): Promise<void> {
@@ -199,10 +195,18 @@ class Copying {
       "the tracking of transactions was interrupted, so the strong buckets are read again",
     );
     await this.#copyNewBuckets();
-    for (const bucket of this.#buckets)
-      await this.#attempt(bucket, (copier) =>
-        bucket.mode === "strong" ? copier.refresh() : copier.finish(),
-      );
+    for (const { name } of this.#buckets) await this.#amend(name, (copier) => copier.refresh());
+  }
+
+  /** Unlike in `#attempt`, a bucket that has become unavailable keeps its copy. */
+  async #amend(name: string, work: (copier: BucketCopier) => Promise<void>): Promise<void> {
+    const copier = this.copierOf(name);
+    try {
+      if (copier !== undefined) await work(copier);
+    } catch (error) {
+      if (!hasCode(error, "bucket-not-found")) throw error;
+      await this.#leaveOut(name, error);
+    }
   }
 
   /** Why no read at this site can supply all parts of a transaction. */
@@ -226,9 +230,10 @@ class Copying {
   async #copyNewBuckets(): Promise<void> {
     const { client, consistent, mirrors, signal, time } = this.#modules;
     for (;;) {
-      this.listedMs = await time.before();
+      const listedMs = await time.before();
       const { buckets } = await client.admin.buckets({ timeoutMs: ROW_TIMEOUT_MS, signal });
       if (consistent !== undefined) checkBuckets(buckets, await mirrors());
+      this.listedMs = listedMs;
       this.#buckets = buckets;
       const added = buckets.filter(
         ({ name }) => !this.#copiers.has(name) && !this.omitted.has(name),
@@ -264,6 +269,7 @@ class Copying {
     if (isBucketUnavailable(error)) this.omitted.set(name, error);
     else if (hasCode(error, "bucket-not-found"))
       await onNote(`bucket '${name}' was removed during the backup, and is left out`);
+    else if (this.#isCompleting && error instanceof KvError) this.omitted.set(name, error);
     else throw error;
     this.#copiers.delete(name);
     await writer.forget(name);

@@ -5,6 +5,9 @@ import { refusalOf } from "../../client/responses/response.ts";
 import { hasCode } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 
+/** A pause has ended by then, so repeating its request could begin another. */
+const REPEAT_MS_MAX = 1_000;
+
 const TIMEOUT_MS = 3_000;
 const KEYS_TIMEOUT_MS = 10_000;
 
@@ -30,6 +33,7 @@ export interface UsedKeysPage {
 export class PauseClient {
   readonly #client: KvClient;
   readonly #signal: AbortSignal;
+  #pausedAt: number | undefined;
 
   constructor(client: KvClient, signal: AbortSignal) {
     this.#client = client;
@@ -41,7 +45,9 @@ export class PauseClient {
   }
 
   /** A failure is not retried: the members that are up have paused all the same. @returns whether it succeeded */
-  tryPause(): Promise<boolean> {
+  async tryPause(): Promise<boolean> {
+    this.#pausedAt ??= performance.now();
+    if (performance.now() - this.#pausedAt > REPEAT_MS_MAX) return false;
     return this.#send("POST", ({ status }) => ({ value: status === 200 }), this.#signal).catch(
       () => false,
     );
@@ -61,6 +67,7 @@ export class PauseClient {
 
   /** It is sent even after Ctrl-C. */
   async resume(): Promise<void> {
+    this.#pausedAt = undefined;
     await this.#send("DELETE", (response) =>
       response.status === 204 ? { value: undefined } : refusalOf(response),
     );

@@ -55,7 +55,12 @@ export async function completeTransactions(
   await tracker.start();
   const second = tracker.obstacle(copies.omitted);
   if (second !== undefined) return second.reason;
-  await copies.recopy();
+  try {
+    await copies.recopy();
+  } catch (error) {
+    if (!(error instanceof KvError)) throw error;
+    return `their buckets could not be read again: ${error.message}`;
+  }
   return (await settle(copies, modules))?.reason;
 }
 
@@ -106,7 +111,7 @@ async function round(copies: Copies, { read, tracker }: Modules): Promise<number
   await tracker.poll();
   const obstacle = tracker.obstacle(copies.omitted);
   if (obstacle !== undefined) return obstacle;
-  const keys = tracker.take();
+  const keys = new Map([...tracker.take()].filter(([name]) => !copies.omitted.has(name)));
   try {
     await copies.reread(keys, read);
   } catch (error) {

@@ -149,7 +149,7 @@ async function create(
     const tokenFloor = () => tokenFloorOf({ client, endpoints, signal });
     const mirrors = () => mirrorsOf(client, status, signal);
     const modules = { client, sink, time, tokenFloor, mirrors, signal, onRow, onNote };
-    const pausing = pauseOf(client, endpoints, signal);
+    const pausing = pauseOf(client, endpoints, status, signal);
     const mode = flags.consistent === true ? { consistent: pausing } : { transactions: pausing };
     const findDeleted =
       toStdout || cluster.identity === undefined
@@ -180,9 +180,12 @@ async function create(
 function pauseOf(
   client: KvClient,
   endpoints: readonly string[],
+  atStart: ClusterStatus,
   signal: AbortSignal,
 ): TransactionModules {
   const pauses = new PauseClient(client, signal);
+  const hasTransactions = ({ upgrade }: ClusterStatus): boolean =>
+    !isEarlier(upgrade?.final ?? "0.0.0", FEATURES.transactions.since);
   return {
     pause: () => pauses.pause(),
     tryPause: () => pauses.tryPause(),
@@ -190,11 +193,9 @@ function pauseOf(
     sleep: (ms) => setTimeout(ms, undefined, { signal }),
     usedKeys: (cursor) => pauses.usedKeys(cursor),
     read: (bucket, key) => client.get(key, { bucket, timeoutMs: ROW_TIMEOUT_MS, signal }),
-    areAvailable: () =>
-      clusterOf(client, endpoints, signal).then(
-        ({ upgrade }) => !isEarlier(upgrade?.final ?? "0.0.0", FEATURES.transactions.since),
-        () => true,
-      ),
+    areAvailable: async () =>
+      hasTransactions(atStart) ||
+      clusterOf(client, endpoints, signal).then(hasTransactions, () => true),
   };
 }
 

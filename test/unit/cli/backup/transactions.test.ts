@@ -150,6 +150,35 @@ test.for([
   },
 );
 
+test.for(["read-unavailable", "unreachable"] as const)(
+  "a second copy that fails as %s leaves the first",
+  async (code) => {
+    const cluster = await openBank("off");
+    await cluster.run(transfer(cluster.node(1), 1));
+    const { client, counts, transactions } = ordinary(cluster, async (listing) => {
+      if (listing === 2) throw new KvError(code, "down");
+    });
+    const usedKeys: TransactionModules["usedKeys"] = (cursor) =>
+      counts.listings === 0
+        ? Promise.reject(new KvError("overloaded", "busy"))
+        : transactions.usedKeys(cursor);
+    const made = await backUp({ client, transactions: { ...transactions, usedKeys } });
+    expect(made).toMatchObject({ total: 0, keys: 2, whole: false });
+  },
+);
+
+test("an intent that is stuck in an omitted bucket causes no pause", async () => {
+  const { client, counts, transactions } = ordinary(await openBank("off"), () =>
+    Promise.reject(new KvError("read-unavailable", "too few replicas")),
+  );
+  const usedKeys: TransactionModules["usedKeys"] = async (cursor) => ({
+    ...(await transactions.usedKeys(cursor)),
+    keys: [{ bucket: SAVINGS, key64: "aw" }],
+  });
+  await backUp({ client, transactions: { ...transactions, usedKeys } });
+  expect(counts.pauses).toBe(0);
+});
+
 test("a bucket that is created after the copy is added, with its part of a transaction", async () => {
   const cluster = await openBank("off");
   const { client, transactions } = ordinary(cluster);
