@@ -1,4 +1,4 @@
-import { fromBase64url } from "../../core/encoding/bytes.ts";
+import { compareBytes, fromBase64url } from "../../core/encoding/bytes.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { partitionOfRecordKey, recordKey } from "../../core/record-key.ts";
@@ -64,10 +64,11 @@ export class Router {
     readonly method: string;
     readonly target: string;
     readonly keys?: readonly { readonly path: string }[];
-    readonly routedBy?: string | undefined;
+    readonly routedBy?: readonly string[] | undefined;
   }): readonly Endpoint[] | undefined {
     if (!this.#options.tokenAware || this.#endpoints.all.length === 1) return undefined;
-    const [, bucket, key64] = KEY_TARGET.exec(routedBy ?? keys?.[0]?.path ?? target) ?? [];
+    const primary = routedBy && this.#lastInLockOrder(routedBy);
+    const [, bucket, key64] = KEY_TARGET.exec(primary ?? keys?.[0]?.path ?? target) ?? [];
     if (bucket === undefined || key64 === undefined) return undefined;
     const table = this.#tableOf(bucket);
     return (
@@ -84,6 +85,17 @@ export class Router {
     return table?.hasProposers === true
       ? table.writes[partitionIn(table, bucket, key64)]?.[0]
       : undefined;
+  }
+
+  /** By storage key. Nodes compare the buckets' N first, which the client does not know. */
+  #lastInLockOrder(paths: readonly string[]): string | undefined {
+    if (paths.length <= 1) return paths[0];
+    const placed = paths.map((path) => {
+      const [, bucket = "", key64 = ""] = KEY_TARGET.exec(path) ?? [];
+      const segments = this.#buckets.get(bucket)?.table?.partitionSegments;
+      return { path, key: recordKey(bucket as BucketName, fromBase64url(key64) as Key, segments) };
+    });
+    return placed.reduce((last, one) => (compareBytes(one.key, last.key) > 0 ? one : last)).path;
   }
 
   #tableOf(bucket: string): RoutingTable | undefined {

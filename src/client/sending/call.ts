@@ -18,8 +18,8 @@ export interface Call<T> {
   readonly bucket?: string | undefined;
   /** The distinct keys of a transaction or an atomic read, with their URL paths. */
   readonly keys?: readonly { readonly bucket: string; readonly path: string }[];
-  /** The path of the key whose proposer should get the call, if not the first of `keys`. */
-  readonly routedBy?: string | undefined;
+  /** Paths of keys. The proposer of the last in lock order gets the call, instead of that of the first of `keys`. */
+  readonly routedBy?: readonly string[] | undefined;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | string | undefined;
   /** Whether it changes the cluster; undefined: a PUT or DELETE without a write id does. */

@@ -44,7 +44,7 @@ export async function commit(
     ...callOf(operations, { operations: operations.map(wireOperation) }),
     ...limits,
     target: "/v1/transaction",
-    routedBy: likelyPrimary(operations)?.path,
+    routedBy: likelyPrimaries(operations).map(({ path }) => path),
     // Checks alone change nothing, so their outcome is never unknown.
     ...(operations.some(({ write }) => write) && { writeId, isRetry }),
     interpret: (response) => {
@@ -58,11 +58,12 @@ export async function commit(
 }
 
 /** A node commits on a counter if there is one, and otherwise prefers a written key whose proposer it is. */
-function likelyPrimary(operations: readonly Operation[]): Operation | undefined {
-  return (
-    operations.find(({ check, write }) => write?.op === "increment" && check === undefined) ??
-    operations.find(({ write }) => write !== undefined)
+function likelyPrimaries(operations: readonly Operation[]): readonly Operation[] {
+  const written = operations.filter(({ write }) => write !== undefined);
+  const counters = written.filter(
+    ({ check, write }) => write?.op === "increment" && check === undefined,
   );
+  return counters.length > 0 ? counters : written.slice(0, 1);
 }
 
 export async function readAtomically(

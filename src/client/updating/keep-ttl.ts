@@ -28,8 +28,7 @@ export async function putKeepingTtl(
   put: (options: PutOptions) => Promise<WriteResult>,
 ): Promise<WriteResult> {
   if (reading.kind === "absent") return put({});
-  const ttlSeconds = remainingTtlOf(reading);
-  if (ttlSeconds === undefined || reading.context !== undefined) return put({ ttlSeconds });
+  if (reading.context !== undefined) return put({ ttlSeconds: remainingTtlOf(reading) });
   try {
     return await put({ keepTtl: true, ttlSeconds: undefined });
   } catch (error) {

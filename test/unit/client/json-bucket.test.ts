@@ -223,7 +223,7 @@ test("with keepTtl, update keeps an expiry or its absence, and ttlSeconds applie
     .map(({ query }) => [query.has("keepTtl"), query.get("ttl")]);
   expect(sent).toEqual([
     [true, null],
-    [false, null],
+    [true, null],
     [false, "5"],
   ]);
 });

@@ -9,6 +9,7 @@ import type { NodeRoutes } from "../../../../src/core/node-routes.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { FakeNode, found, problem, WRITTEN, type Reply } from "../../../support/fakes/fake-node.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
+import { inLockOrder } from "../../coordinator/transactions/load.ts";
 
 const IDS = ["a", "b", "c"];
 const PARTITIONS_OF_KEY = [partitionOfRecordKey(storageKeyOf("k"))];
@@ -44,6 +45,7 @@ async function open(options: Partial<ClientOptions> = {}, endpointCount = IDS.le
       }
       if (path !== "/v1/routing/default") {
         served.push(node);
+        if (path === "/v1/transaction") return json({ writeId: "id" });
         return method === "GET" ? found("v") : WRITTEN;
       }
       const own = routes.get(node);
@@ -66,7 +68,7 @@ async function open(options: Partial<ClientOptions> = {}, endpointCount = IDS.le
   const routingRequests = (): number =>
     nodes.flatMap(({ requests }) => requests).filter(({ path }) => !path.startsWith("/v1/kv"))
       .length;
-  return { nodes, routingRequests, routes, nodesServing, state };
+  return { client, served, nodes, routingRequests, routes, nodesServing, state };
 }
 
 test("a token-aware client sends reads to a key's replicas and writes to its preferred replica, and follows ownership changes", async () => {
@@ -80,6 +82,17 @@ test("a token-aware client sends reads to a key's replicas and writes to its pre
   expect([await nodesServing("put", 350), routingRequests()]).toEqual(["c", 3]);
   state.now += 10_000;
   await expect.poll(() => nodesServing("put"), POLL).toBe("a");
+});
+
+test("a transaction goes to the proposer of its last counter in lock order", async () => {
+  const { client, nodesServing, routes, served } = await open();
+  const [first = "", last = ""] = inLockOrder(2);
+  routes.set("a", { writes: [partitionOfRecordKey(storageKeyOf(first))] });
+  routes.set("b", { writes: [partitionOfRecordKey(storageKeyOf(last))] });
+  await expect.poll(() => nodesServing("put"), POLL).toBe("c");
+  await client.transaction().increment(first).increment(last).commit();
+  await client.transaction().increment(last).increment(first).commit();
+  expect(served.slice(-2)).toEqual(["b", "b"]);
 });
 
 test("writes fail over to the other endpoints when a key's preferred replica is down", async () => {
