@@ -217,14 +217,19 @@ export class Admission {
       await cleanup();
       return;
     }
-    const { running } = this.#modules;
+    const { running, telemetry } = this.#modules;
     const cohort = running.begin();
     this.#inflight += 1;
-    void cleanup().finally(() => {
-      running.end(cohort);
-      this.#inflight -= 1;
-      this.#reportInflight();
-    });
+    void cleanup()
+      .catch((error: unknown) => {
+        telemetry.log.error({ err: error }, "bug");
+        telemetry.metrics.problems.with("internal").add();
+      })
+      .finally(() => {
+        running.end(cohort);
+        this.#inflight -= 1;
+        this.#reportInflight();
+      });
   }
 
   /**
