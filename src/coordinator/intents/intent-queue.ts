@@ -1,5 +1,6 @@
 import {
   blockersOf,
+  isAtTicketLimit,
   NO_INTENTS,
   type Claim,
   type LockState,
@@ -13,6 +14,7 @@ export interface Waiter {
   /** When its transaction began. Infinity for a lock that does not wait, which so overtakes nobody. */
   readonly beganAtMs: number;
   readonly wounds: boolean;
+  readonly writes: boolean;
   /** Set while it sleeps. */
   wake?: (() => void) | undefined;
   /** Set once it has left, but is expected back. Until this timer fires, its place still holds back shared locks. */
@@ -22,7 +24,7 @@ export interface Waiter {
 /**
  * The order in which operations get one key: writes, which leave no lock; then wide attempts that wound; then the other
  * transactions, oldest first. A waiter is held back only by those ahead that it conflicts with. So shared locks proceed
- * together, but cannot starve a writer.
+ * together, but cannot starve a writer. Tickets that wait for their own limit hold back nobody.
  */
 export class IntentQueue {
   /** What was last seen on the key. Another proposer may have changed it since. */
@@ -31,6 +33,10 @@ export class IntentQueue {
 
   get isEmpty(): boolean {
     return this.#waiters.length === 0;
+  }
+
+  get hasWriter(): boolean {
+    return this.#waiters.some(({ writes }) => writes);
   }
 
   get barriers(): readonly Waiter[] {
@@ -53,8 +59,10 @@ export class IntentQueue {
 
   /** Whether it must let another waiter go first. One that is not in the queue counts as the last. */
   isHeldBack(waiter: Waiter): boolean {
+    const skipsTickets = isAtTicketLimit(this.state.intents);
     for (const ahead of this.#waiters) {
       if (ahead === waiter) break;
+      if (skipsTickets && ahead.claim === "ticket") continue;
       if (holdsBack(obstacleOf(ahead), waiter.claim)) return true;
     }
     return false;
@@ -65,8 +73,10 @@ export class IntentQueue {
     const ahead: Obstacle[] = [];
     // If one waiter cannot proceed, neither can a later one with the same claim.
     const stopped = new Set<Claim>();
+    const skipsTickets = isAtTicketLimit(this.state.intents);
     for (const waiter of this.#waiters) {
       const { claim, wake } = waiter;
+      if (skipsTickets && claim === "ticket") continue;
       if (wake !== undefined && !stopped.has(claim)) {
         const isHeldBack = ahead.some((it) => holdsBack(it, claim));
         if (isHeldBack || blockersOf(claim, this.state).length > 0) stopped.add(claim);

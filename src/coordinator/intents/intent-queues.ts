@@ -64,7 +64,8 @@ export class IntentQueues {
       // A repeated lock must not queue behind those that wait for its own intent. The id on a primary has a suffix.
       const isHolder = queue?.state.intents.some(({ id }) => id.startsWith(step.id)) === true;
       if (!isHolder && waitsForIntents(step)) return this.wait(request, deadline, run);
-      if (!isHolder && queue?.isHeldBack(this.#waiterOf(request)) === true) return BUSY;
+      if (!isHolder && queue?.isHeldBack(this.#waiterOf(request)) === true)
+        return this.#withHint(request, BUSY);
     }
     let response = await run();
     if (response.kind === "locked") {
@@ -74,7 +75,18 @@ export class IntentQueues {
       response = await run();
     }
     this.noteServed(request, response);
-    return response.kind === "locked" ? BUSY : response;
+    return this.#withHint(request, response.kind === "locked" ? BUSY : response);
+  }
+
+  /** Tells a shared lock that has failed whether only other checks were in its way. */
+  #withHint(request: SequencerRequest, response: SequencerResponse): SequencerResponse {
+    if (response.kind !== "step" || response.result.isApplied) return response;
+    if (this.#waiterOf(request).claim !== "shared") return response;
+    const queue = this.#queues.get(keyTextOf(request.key));
+    const intents = (response.locks ?? queue?.state)?.intents ?? [];
+    if (queue?.hasWriter === true || intents.some((it) => it.kind !== "pending" || it.writes))
+      return response;
+    return { ...response, result: { ...response.result, isOnlyChecked: true } };
   }
 
   /** To be called for an operation that has run without waiting. It may have freed the key, or had a place kept. */
@@ -143,6 +155,7 @@ export class IntentQueues {
       claim: claimOf(lock, sharesIntents),
       beganAtMs: lock?.waitsSinceMs ?? Infinity,
       wounds: lock?.wounds === true,
+      writes: lock?.writes !== false,
     };
   }
 

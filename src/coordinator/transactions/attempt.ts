@@ -69,6 +69,8 @@ export class Attempt {
   mayHaveCommitted = false;
   /** The anchor has ruled out an earlier commit. Otherwise a check may have failed only because of its writes. */
   hasNoEarlierCommit = false;
+  /** The operations that held when their keys got an intent. */
+  readonly passed = new Set<Participant>();
   readonly #plan: TransactionPlan;
   readonly #modules: AttemptModules;
   readonly #patienceMs: number;
@@ -209,9 +211,10 @@ export class Attempt {
     const { intent, growthBytes } = result;
     if (intent === undefined || intent.kind === "committed" || !intent.id.startsWith(this.#id)) {
       this.#possiblyLocked.delete(participant);
-      return this.#refusalIn(result, participant) ?? this.#conflictAt(participant);
+      return this.#refusalIn(result, participant) ?? this.#conflictAt(participant, result);
     }
     this.#id = intent.id;
+    this.passed.add(participant);
     this.#fastestLockMs = Math.min(this.#fastestLockMs, this.#modules.clock.now() - sentAt);
     // A ticket proves nothing: an earlier attempt may have one too, and commit with it.
     if (intent.kind === "ticket") return undefined;
@@ -231,9 +234,11 @@ export class Attempt {
     return rejection && { kind: "rejected", index, rejection };
   }
 
-  #conflictAt(participant: Participant): AttemptEnd {
+  #conflictAt(participant: Participant, result?: StepResult): AttemptEnd {
     if (participant === this.#strategy.primary) return { kind: "conflict", obstacle: "primary" };
     const isEarlier = keysBeforeLock(this.#plan.participants, this.#strategy).includes(participant);
+    if (isEarlier && result?.isOnlyChecked === true)
+      return { kind: "conflict", obstacle: "checker" };
     return { kind: "conflict", obstacle: isEarlier ? "earlier-key" : "later-key" };
   }
 

@@ -61,5 +61,8 @@ export interface Rejected {
 /** The anchor's record of the write id: the earlier write or `absent`; `in-doubt` or `forgotten` if it cannot tell. */
 export type Earlier = NonNullable<StepResult["earlier"]>;
 
-/** What was busy: the primary, a key before or after it in lock order, or the counter at a ticket's commit. */
-export type Obstacle = "primary" | "earlier-key" | "later-key" | "commit";
+/**
+ * What was busy: the primary, a key before or after it in lock order, or the counter at a ticket's commit. `checker`: a
+ * key before the primary, which others lock exclusively although they only check it.
+ */
+export type Obstacle = "primary" | "earlier-key" | "checker" | "later-key" | "commit";

@@ -5,6 +5,7 @@ import { REJECTION_REASONS, type Rejection } from "../../core/messages/transacti
 import { mayHideWrite, PATIENCE_MS_MAX } from "../../core/version/strong/intent.ts";
 import { Attempt, type AttemptModules } from "./attempt.ts";
 import type { Earlier, Rejected, TransactionPlan } from "./plan.ts";
+import { precedingRejection, type PrecedenceModules } from "./precedence.ts";
 import type { Setback, Strategies } from "./strategy.ts";
 import { awaitAll, releaseIfEnded } from "../intents/resolve.ts";
 import { runStep, type StepModules } from "../intents/steps.ts";
@@ -16,7 +17,8 @@ import type { ProtocolModules } from "../protocol.ts";
  */
 const PATIENCE_MS = 1_000;
 
-export interface RunModules extends AttemptModules, Pick<ProtocolModules, "generateWriteId"> {
+export interface RunModules
+  extends AttemptModules, PrecedenceModules, Pick<ProtocolModules, "generateWriteId"> {
   readonly strategies: Strategies;
 }
 
@@ -71,10 +73,14 @@ export async function runTransaction(
       if (end.kind === "committed") return { timestamp: end.timestamp, isRepeated: false };
       if (end.kind === "repeated") return await earlierOutcome(end.earlier, plan, modules);
       if (end.kind === "rejected") {
-        const earlier = await confirmRejection(end, attempt, plan, modules);
+        const preceding = await precedingRejection(end, attempt.passed, plan, modules);
+        const rejected = preceding ?? end;
+        // Another attempt may have committed since the anchor was released, and caused what the reads have found.
+        const hasNoEarlierCommit = attempt.hasNoEarlierCommit && preceding === undefined;
+        const earlier = await confirmRejection(rejected, { hasNoEarlierCommit }, plan, modules);
         if (earlier !== "absent") return await earlierOutcome(earlier, plan, modules);
         mayHaveCommitted = false;
-        throw rejectionError(end.index, end.rejection);
+        throw rejectionError(rejected.index, rejected.rejection);
       }
       modules.telemetry.metrics.transactionRestarts.with(end.kind).add();
       if (end.kind === "lost") setbacks.push("lost");
@@ -127,7 +133,7 @@ class EarlierAttemptError extends KvError {
  */
 async function confirmRejection(
   { index, rejection }: Rejected,
-  { hasNoEarlierCommit }: Attempt,
+  { hasNoEarlierCommit }: Pick<Attempt, "hasNoEarlierCommit">,
   plan: TransactionPlan,
   modules: StepModules,
 ): Promise<Earlier> {

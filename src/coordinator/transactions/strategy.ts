@@ -12,6 +12,8 @@ const NARROW_KEYS_MAX = 16;
 const TICKET_KEY_BYTES_MAX = 512;
 /** Giving up a ticket locks the counter, which blocks the commits of others. So one blocked commit is not enough. */
 const BLOCKED_COMMITS_MAX = 2;
+/** Transactions without writes can keep a key locked for ever, so a request gives way to checkers only this often. */
+const YIELDS_MAX = 4;
 /** After a conflict of a moved primary, the node moves none for this long. So contended workloads rarely pay for it. */
 const MOVE_PAUSE_MS = 1_000;
 
@@ -58,8 +60,9 @@ export class Strategies {
       return { primary, claim: "wait", order: "wide" };
 
     // An attempt that was aborted as too slow starts again in the faster order.
-    const recent = setbacks.slice(setbacks.lastIndexOf("lost") + 1);
-    const wasOutOfOrder = recent.includes("earlier-key");
+    const counted = setbacks.slice(yieldedUpTo(setbacks));
+    const recent = counted.slice(counted.lastIndexOf("lost") + 1);
+    const wasOutOfOrder = recent.includes("earlier-key") || recent.includes("checker");
     const order = wasOutOfOrder || recent.includes("later-key") ? "sequential" : "parallel";
     const counter = isShared ? ticketKeyOf(candidates, written) : undefined;
     const blockedCommits = setbacks.filter((setback) => setback === "commit").length;
@@ -69,7 +72,7 @@ export class Strategies {
     // If both a checked key and the primary after it are busy, their users may be waiting for each other, and only
     // strict lock order ensures progress. A busy checked key alone must not lead there: its readers would all lock it
     // exclusively, and keep it busy for the next ones.
-    if (setbacks.includes("primary")) return { primary: first, claim: "wait", order };
+    if (counted.includes("primary")) return { primary: first, claim: "wait", order };
     if (wasOutOfOrder) return { primary, claim: "try", order };
 
     const isLocal = ({ preferenceList }: Participant): boolean =>
@@ -81,6 +84,17 @@ export class Strategies {
       ? { primary, claim: "wait", order }
       : { primary: local, claim: "try", order, isMoved: true };
   }
+}
+
+/**
+ * How many setbacks to disregard. A request that finds its primary busy after meeting only checkers starts afresh. If
+ * it locked the checked key exclusively as they do, so would the next request, for as long as the primary has a queue.
+ */
+function yieldedUpTo(setbacks: readonly Setback[]): number {
+  const ends = setbacks.flatMap((setback, at) =>
+    setback === "primary" && setbacks[at - 1] === "checker" ? [at + 1] : [],
+  );
+  return ends.slice(0, YIELDS_MAX).at(-1) ?? 0;
 }
 
 /** The last counter, so that its commit waits in lock order with the other counters. */

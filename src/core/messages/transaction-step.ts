@@ -128,6 +128,8 @@ export interface StepResult {
   /** true proves that this step changed the register. After false, an earlier copy of it may have. */
   readonly isApplied: boolean;
   readonly rejection?: Rejection | undefined;
+  /** For a shared lock that does not wait: nobody who holds the key or waits for it writes it. Only a hint. */
+  readonly isOnlyChecked?: boolean | undefined;
   /** With `reportsGrowth`, also if the lock was there already: what the write adds to its bucket. May be negative. */
   readonly growthBytes?: number | undefined;
   /**

@@ -219,7 +219,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   "redeem-ignores-bounds": {
     breaks: "two tickets sell the last item twice",
     file: STEPS,
-    find: "this.#rejectionOf({}, live)",
+    find: "rejectionOf(undefined, update, live)",
     replace: "undefined",
   },
   "rejected-ticket-stays": {

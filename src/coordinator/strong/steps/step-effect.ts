@@ -7,7 +7,6 @@ import {
   claimOf,
   type CommitStep,
   type LockStep,
-  type Rejection,
   type RejectStep,
   type ReleaseStep,
   type Step,
@@ -15,11 +14,9 @@ import {
 } from "../../../core/messages/transaction-step.ts";
 import { growthError } from "../../../core/usage/quota.ts";
 import { addsNothing, growthBytesOf } from "../../../core/usage/reserve-writes.ts";
-import { etagOf } from "../../../core/version/etag.ts";
 import { encodeRecord, type LwwRecord } from "../../../core/version/lww/lww-record.ts";
 import { withNewestEntry, findRecent, recentOf } from "../../../core/version/recent-writes.ts";
-import { isMet } from "../../../core/version/strong/condition.ts";
-import { contentOfCounter, counterOf, sumOf } from "../../../core/version/strong/counter.ts";
+import { contentOfCounter, counterOf } from "../../../core/version/strong/counter.ts";
 import {
   blockersOf,
   isExclusive,
@@ -35,6 +32,7 @@ import { committedVersion, withKeptTtl } from "../next-version.ts";
 import { mayPredatePromotion } from "../register-history.ts";
 import type { Applied, BatchModules } from "../operation-batch.ts";
 import { findEarlierAttempt, type Prepared } from "../prepared.ts";
+import { rejectionOf } from "../../intents/rejection.ts";
 
 /** What a step does to the register that a round has found. */
 export interface Effect extends Pick<StepResult, "earlier" | "growthBytes" | "rejection"> {
@@ -129,7 +127,7 @@ export class StepEvaluator {
     // An earlier attempt, or one that cannot be ruled out, prevents the lock.
     const earlier = step.writes ? this.#lookUpWriteId(step, prepared) : undefined;
     if (earlier !== undefined && earlier !== "absent") return { earlier };
-    const rejection = this.#rejectionOf(step, live);
+    const rejection = rejectionOf(step.condition, this.#plan.update, live);
     if (rejection !== undefined) return { earlier, rejection };
     // `mustNotGrow`: the bucket has reached its quota.
     if (
@@ -191,18 +189,6 @@ export class StepEvaluator {
     return wasStored ? earlier : undefined;
   }
 
-  #rejectionOf(
-    { condition }: Pick<LockStep, "condition">,
-    live: Version | undefined,
-  ): Rejection | undefined {
-    if (!isMet(condition, live)) return { reason: "condition", etag: live && etagOf(live) };
-    const { update } = this.#plan;
-    if (update?.kind !== "increment") return undefined;
-    const sum = sumOf(counterOf(live?.content), update);
-    if (sum.kind === "counted") return undefined;
-    return { reason: sum.kind, value: "value" in sum ? sum.value : undefined };
-  }
-
   #nextVersion(
     { ballot }: Prepared,
     live: Version | undefined,
@@ -250,7 +236,7 @@ export class StepEvaluator {
     const abort = (): Applied => ({ registerValue, intents: without(intents, ticket) });
     const earlier = this.#lookUpWriteId(redeems, prepared);
     if (earlier !== undefined && earlier !== "absent") return { earlier, change: abort };
-    const rejection = this.#rejectionOf({}, live);
+    const rejection = rejectionOf(undefined, update, live);
     if (rejection !== undefined) return { earlier, rejection, change: abort };
     const change = (assigned: AssignedTimestamp): Applied => {
       const timestamp = Math.max(step.timestamp, assigned.timestamp) as HlcTimestamp;

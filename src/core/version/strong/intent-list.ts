@@ -23,6 +23,8 @@ export const NO_INTENTS: Intents = [];
 /** A list that has reached either limit admits no new intent. A commit is never refused, though it enlarges one. */
 export const INTENTS_MAX = 128;
 const INTENTS_BYTES_MAX = 64 * 1024;
+/** Tickets leave room for locks, because their transactions may be waiting for the one that needs the lock. */
+const TICKETS_MAX = 96;
 
 /**
  * What an operation needs of a key:
@@ -44,11 +46,19 @@ export interface LockState {
 /** The intents that are in the way of a claim. */
 export function blockersOf(claim: Claim, { intents, isDue }: LockState): Intents {
   if (claim === "sole" || (claim !== "write" && isFull(intents))) return intents;
+  if (claim === "ticket" && isAtTicketLimit(intents)) return intents;
   return intents.filter(claim === "shared" && isDue !== true ? isExclusive : locksKey);
 }
 
 export function isExclusive(intent: Intent): boolean {
   return locksKey(intent) && (intent.writes || intent.primary === undefined);
+}
+
+/** Commit records count too, because tickets turn into them. */
+export function isAtTicketLimit(intents: Intents): boolean {
+  return (
+    intents.length >= TICKETS_MAX && intents.filter((it) => !locksKey(it)).length >= TICKETS_MAX
+  );
 }
 
 function isFull(intents: Intents): boolean {

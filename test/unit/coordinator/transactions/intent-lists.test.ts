@@ -87,6 +87,7 @@ function wokenOf(...waiters: (Partial<Waiter> & { claim: Claim })[]): readonly n
       name: `${at}/`,
       beganAtMs: at,
       wounds: false,
+      writes: false,
       wake: () => woken.push(at),
       ...waiter,
     });

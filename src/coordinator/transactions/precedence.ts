@@ -1,0 +1,55 @@
+import { bucketOfRecordKey, keyOfRecordKey } from "../../core/record-key.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Batches } from "../batching/batches.ts";
+import { leaveToRecovery } from "../intents/resolve.ts";
+import { rejectionOf } from "../intents/rejection.ts";
+import type { Participant, Rejected, TransactionPlan } from "./plan.ts";
+
+export interface PrecedenceModules {
+  readonly batches: Pick<Batches, "run">;
+  readonly clock: Clock;
+}
+
+/**
+ * Of several failures, clients are told that of the first key in lock order, or else the first in the request, whichever
+ * key was the primary. So this evaluates the operations that precede a rejection, and that the attempt has not reached.
+ * Plain reads suffice, because nothing commits. A key that cannot be read is skipped: `found` is a true reason too.
+ *
+ * @param passed the operations that the attempt has seen hold
+ */
+export async function precedingRejection(
+  found: Rejected,
+  passed: ReadonlySet<Participant>,
+  { participants, span, until }: TransactionPlan,
+  { batches, clock }: PrecedenceModules,
+): Promise<Rejected | undefined> {
+  const rankOf = ({ index }: Participant | Rejected): number =>
+    index === participants[0]?.index ? -1 : index;
+  const preceding = participants
+    .filter((one) => rankOf(one) < rankOf(found) && !passed.has(one) && canFail(one))
+    .toSorted((a, b) => rankOf(a) - rankOf(b));
+  if (preceding.length === 0) return undefined;
+  const items = preceding.map(({ key }) => ({
+    kind: "read" as const,
+    bucket: bucketOfRecordKey(key),
+    key: keyOfRecordKey(key),
+    r: undefined,
+    span,
+  }));
+  // The other half is for the anchor.
+  const timeoutMs = Math.max(1, (until - clock.now()) / 2);
+  const reads = await batches.run({ items, timeoutMs }).catch(leaveToRecovery);
+  for (const [at, { index, condition, write }] of preceding.entries()) {
+    const read = reads?.[at];
+    if (read?.kind !== "read") continue;
+    const { expired, version } = read.result;
+    const live = expired || version?.content === undefined ? undefined : version;
+    const rejection = rejectionOf(condition, write?.update, live);
+    if (rejection !== undefined) return { kind: "rejected", index, rejection };
+  }
+  return undefined;
+}
+
+function canFail({ condition, write }: Participant): boolean {
+  return condition !== undefined || write?.update !== undefined;
+}

@@ -1,0 +1,35 @@
+import { expect, test } from "vitest";
+import { INTENTS_MAX } from "../../../../src/core/version/strong/intent-list.ts";
+import { check, inLockOrder, Load, nodeOf, spreadOut, timeOf } from "./load.ts";
+import { add, openStrong, put, transact } from "./support.ts";
+
+const [FIRST = "", SECOND = "", ...OWN] = inLockOrder(200);
+
+test("checkers of a key regain their rate after its write, although some queue for another key", async () => {
+  const cluster = await spreadOut(await openStrong(), [FIRST, SECOND]);
+  const queueing = new Load(cluster, 4, () => [check(FIRST), put(SECOND, "v")]);
+  const others = new Load(cluster, 4, (client) => [check(FIRST), put(OWN[client] ?? "", "v")]);
+  await cluster.time.advance(500);
+  const before = await others.commitsIn(2_000);
+  await cluster.run(transact(cluster.node(1), [put(FIRST, "2"), put(OWN[9] ?? "", "v")]));
+  await cluster.time.advance(2_000);
+  expect(await others.commitsIn(2_000)).toBeGreaterThan(0.8 * before);
+  expect([...(await queueing.stop()), ...(await others.stop())]).toEqual([]);
+});
+
+test.each([
+  { verb: "checks", use: check(SECOND) },
+  { verb: "puts", use: put(SECOND, "5") },
+])("a transaction that $verb a counter passes the tickets that wait for it", async ({ use }) => {
+  const cluster = await spreadOut(await openStrong(), [FIRST, SECOND]);
+  const tickets = Promise.allSettled(
+    OWN.slice(0, INTENTS_MAX + 10).map((key, client) =>
+      transact(nodeOf(cluster, client), [check(FIRST), add(SECOND, 1), put(key, "v")]),
+    ),
+  );
+  await cluster.time.advance(5);
+  const proposer = cluster.nodes.find(({ id }) => id === cluster.preferenceList(FIRST)[0]);
+  const holder = transact(proposer ?? cluster.node(1), [put(FIRST, "2"), use]);
+  expect(await timeOf(cluster, holder)).toBeLessThan(800);
+  await cluster.run(tickets);
+});
