@@ -245,3 +245,17 @@ test.for(["a killed backup", "a join"])("the members' logs end after %s", async 
     uncovered: [DEFAULT_BUCKET, SAVINGS],
   });
 });
+
+test("a key is reported again for as long as its transaction has not ended", async () => {
+  const cluster = await openBank("off");
+  const coordinator = await cluster.coordinator();
+  dropSteps(cluster, coordinator, "release");
+  const { writePause } = cluster.node(1);
+  let page = await cluster.run(writePause.trackKeys("log"));
+  transfer(coordinator, 10).catch(() => undefined);
+  await cluster.time.advance(100);
+  coordinator.kill();
+  for (let polls = 0; polls < 2; polls++)
+    page = await cluster.run(writePause.usedKeys(page.cursor));
+  expect(page.keys).toHaveLength(2);
+});
