@@ -180,12 +180,8 @@ class Copying {
   }
 
   async reread(keys: TrackedKeys, read: ReadKey): Promise<void> {
-    if ([...keys.keys()].some((name) => !this.#copiers.has(name) && !this.omitted.has(name))) {
-      const known = new Set(this.#copiers.keys());
+    if ([...keys.keys()].some((name) => !this.#copiers.has(name) && !this.omitted.has(name)))
       await this.#copyNewBuckets();
-      for (const bucket of this.#buckets.filter(({ name }) => !known.has(name)))
-        await this.#attempt(bucket, (copier) => copier.finish());
-    }
     for (const [name, ofBucket] of keys)
       await this.#amend(name, (copier) => copier.reread(ofBucket, read));
   }
@@ -247,6 +243,7 @@ class Copying {
         this.#copiers.set(bucket.name, new BucketCopier(bucket, this.#modules));
         const since = this.#earlier && cursorIn(this.#earlier, bucket.name);
         await this.#attempt(bucket, (copier) => copier.begin(since));
+        if (this.#isCompleting) await this.#attempt(bucket, (copier) => copier.finish());
       }
     }
   }

@@ -11,6 +11,7 @@
  */
 
 import { KvError } from "../../../core/errors.ts";
+import { CliError, EXIT } from "../../exit-code.ts";
 import {
   BETWEEN_PAUSES_MS,
   PAUSES_MAX,
@@ -58,7 +59,8 @@ export async function completeTransactions(
   try {
     await copies.recopy();
   } catch (error) {
-    if (!(error instanceof KvError)) throw error;
+    const isTooBusy = error instanceof CliError && error.exitCode === EXIT.unavailable;
+    if (!(error instanceof KvError) && !isTooBusy) throw error;
     return `their buckets could not be read again: ${error.message}`;
   }
   return (await settle(copies, modules))?.reason;
