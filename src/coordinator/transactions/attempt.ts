@@ -53,6 +53,8 @@ interface AttemptOptions {
   readonly patienceMs: number;
   /** How many attempts the request has made before. */
   readonly restarts: number;
+  /** The previous attempt's {@link Attempt.releaseMs}, or 0. */
+  readonly releaseMs: number;
   readonly strategy: Strategy;
 }
 
@@ -71,6 +73,8 @@ export class Attempt {
   hasNoEarlierCommit = false;
   /** The operations that held when their keys got an intent. */
   readonly passed = new Set<Participant>();
+  /** How long the last release took. It waits for no lock, so it shows how slow the slowest key is by itself. */
+  releaseMs: number;
   readonly #plan: TransactionPlan;
   readonly #modules: AttemptModules;
   readonly #patienceMs: number;
@@ -93,7 +97,7 @@ export class Attempt {
   readonly #growthBytes = new Map<RecordKey, number>();
 
   constructor(
-    { name, patienceMs, restarts, strategy }: AttemptOptions,
+    { name, patienceMs, releaseMs, restarts, strategy }: AttemptOptions,
     plan: TransactionPlan,
     modules: AttemptModules,
   ) {
@@ -101,6 +105,7 @@ export class Attempt {
     this.#id = `${strategy.order === "wide" ? wideName(plan.beganAtMs, name) : name}/`;
     this.#patienceMs = patienceMs;
     this.#restarts = restarts;
+    this.releaseMs = releaseMs;
     this.#plan = plan;
     this.#modules = modules;
   }
@@ -150,10 +155,13 @@ export class Attempt {
    * @param ifAborted gives the result instead of the step
    */
   async #outOfOrder<T>(step: Promise<T>, ifAborted: () => Promise<T>): Promise<T> {
-    const firstMs = Math.max(OUT_OF_ORDER_MS_MIN, OUT_OF_ORDER_STEPS * this.#fastestLockMs);
+    const stepsMs = OUT_OF_ORDER_STEPS * this.#fastestLockMs;
+    const firstMs = Math.max(OUT_OF_ORDER_MS_MIN, stepsMs, this.releaseMs);
     let result = step;
     const timer = this.#modules.clock.after(firstMs * (1 + this.#restarts / 2), () => {
       result = this.#abort().then((isAborted) => (isAborted ? ifAborted() : step));
+      // It is awaited only after the step.
+      result.catch(() => undefined);
     });
     // Even after an abort, or a lock could be placed after the attempt's last release.
     await Promise.allSettled([step]);
@@ -312,10 +320,12 @@ export class Attempt {
   /** Drops this attempt's intents. A step that fails is ignored: the key's replicas resolve what it leaves. */
   async #release(participants: readonly Participant[]): Promise<void> {
     const step = { kind: "release", id: this.#id } as const;
+    const sentAt = this.#modules.clock.now();
     await Promise.all(
       participants.map(({ key }) =>
         runStep({ key, step }, this.#plan, this.#modules).catch(leaveToRecovery),
       ),
     );
+    this.releaseMs = this.#modules.clock.now() - sentAt;
   }
 }

@@ -52,6 +52,7 @@ export async function runTransaction(
   whileLocked?: () => Promise<void>,
 ): Promise<Committed> {
   let mayHaveCommitted = false;
+  let releaseMs = 0;
   const setbacks: Setback[] = [];
   try {
     for (;;) {
@@ -59,8 +60,8 @@ export async function runTransaction(
       // A waiter has aborted an attempt as too slow, so ask the waiters for more patience.
       const patienceMs = setbacks.includes("lost") ? PATIENCE_MS_MAX : PATIENCE_MS;
       const name = modules.generateWriteId();
-      const attempt = new Attempt(
-        { name, patienceMs, restarts: setbacks.length, strategy },
+      const attempt: Attempt = new Attempt(
+        { name, patienceMs, releaseMs, restarts: setbacks.length, strategy },
         plan,
         modules,
       );
@@ -82,6 +83,7 @@ export async function runTransaction(
         mayHaveCommitted = false;
         throw rejectionError(rejected.index, rejected.rejection);
       }
+      releaseMs = attempt.releaseMs;
       modules.telemetry.metrics.transactionRestarts.with(end.kind).add();
       if (end.kind === "lost") setbacks.push("lost");
       else setbacks.push(strategy.isMoved === true ? "moved" : end.obstacle);

@@ -17,6 +17,20 @@ test("checkers of a key regain their rate after its write, although some queue f
   expect([...(await queueing.stop()), ...(await others.stop())]).toEqual([]);
 });
 
+test("after one conflict, a transaction gets a checked key whose proposer is far away", async () => {
+  const cluster = await openStrong();
+  const [near, far] = [cluster.node(1), cluster.node(3)];
+  const checked = OWN.find((key) => cluster.preferenceList(key)[0] === far.id) ?? "";
+  const written = OWN.findLast((key) => cluster.preferenceList(key)[0] === near.id) ?? "";
+  await cluster.untilFinalised();
+  cluster.deliveryPolicy = ({ from, to }) => [from === far.id || to === far.id ? 40 : 1];
+  await cluster.time.advance(5_000);
+  const holder = transact(far, [put(checked, "v")]);
+  await cluster.time.advance(100);
+  const checker = transact(near, [check(checked), put(written, "v")]);
+  expect(await timeOf(cluster, Promise.all([holder, checker]))).toBeLessThan(1_500);
+});
+
 test.each([
   { verb: "checks", use: check(SECOND) },
   { verb: "puts", use: put(SECOND, "5") },
