@@ -77,7 +77,7 @@ async function settle(copies: Copies, modules: Modules): Promise<Obstacle | unde
     if (left === 0) return undefined;
     if (typeof left !== "number" && (left.isFinal || ++failures === FAILED_ROUNDS_MAX)) return left;
     if (pauses === PAUSES_MAX) {
-      const reason = `they did not come to rest in ${PAUSES_MAX} pauses; check kv status, or take the backup when the write load is lower`;
+      const reason = `they did not all finish in ${PAUSES_MAX} pauses; check kv status, or take the backup when the write load is lower`;
       return { reason, isFinal: true };
     }
     await modules.sleep(BETWEEN_PAUSES_MS);
