@@ -103,8 +103,13 @@ async function generateLogs(): Promise<ReadonlyMap<string, string>> {
     await send(url, "healthy", "", { method: "PUT", body: "value" });
     await send(url, "untraced", "", { headers: { traceparent: 'not "valid"' } });
   }
-  n3.pause();
-  await send(n1.url, "slow", "?r=3&timeout=1000");
+  // The read is slow only if the pause has taken effect, and no replica refuses it at once.
+  await eventually(async () => {
+    await cluster.recoverNodes();
+    n3.pause();
+    await send(n1.url, "slow", "?r=3&timeout=1000");
+    expect(n1.log()).toMatch(/"requestId":"slow".*"slowReplicas":\[[^\]]*"n3"/);
+  });
   await n3.kill();
   // Each attempt fails for lack of a third replica, so the proxy tries both remaining nodes.
   await eventually(async () => {
@@ -179,8 +184,13 @@ describe.skipIf(!["rsyslogd", "nginx", "haproxy"].every(needs))("the rsyslog log
     );
     expect(errors).toContainEqual(expect.objectContaining({ requestId: "no-node", status: "502" }));
 
-    const slow = search("quorate-slow", documents).find(({ requestId }) => requestId === "slow");
-    expect(slow).toMatchObject({ node: "n1", slowReplicas: expect.arrayContaining(["n3"]) });
+    expect(search("quorate-slow", documents)).toContainEqual(
+      expect.objectContaining({
+        requestId: "slow",
+        node: "n1",
+        slowReplicas: expect.arrayContaining(["n3"]),
+      }),
+    );
   });
 
   test("keeps lines that are not JSON objects as text", async () => {
