@@ -371,6 +371,7 @@ function createRequestParts(
     hedging,
     timestamps,
     telemetry,
+    unchangedSince: environment.current.unchangedSince,
     windowLimits: () => windowLimitsOf(incrementWindowMax, tombstoneGc, clusterConfig()),
   });
   const quotaCounter = new QuotaCounter({ self, clock, clusterConfig, isInSync, store, telemetry });

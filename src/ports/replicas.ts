@@ -15,6 +15,8 @@ export interface Replicas {
   isPrompt(node: NodeId): boolean;
   /** Whether even heartbeats to the node are delayed, as under overload. False for this node. */
   isCongested(node: NodeId): boolean;
+  /** Whether even the fastest round trips to the node are slow, as between regions. False for this node. */
+  isDistant(node: NodeId): boolean;
   /**
    * Calls back after each check of the failure detector that finds the node silent or late.
    * @returns the function that unsubscribes

@@ -55,6 +55,8 @@ export interface OperationBatch {
   readonly addedIdsMax?: number;
   /** Like `writes`, for a counter's window. Undefined until the cluster keeps increments in the write history. */
   readonly increments?: readonly ForwardPlan[] | undefined;
+  /** Set if the members only want a promised ballot for the key's next batch: their responses once there is one. */
+  readonly responsesIfPrepared?: readonly SequencerResponse[] | undefined;
   /**
    * Whether no member needs a proposal, as with reads and failed conditions. The caller then only checks that a
    * majority still has `prepared`. If true, this has also set the results that `responses` reports.

@@ -1,3 +1,6 @@
+import { assert } from "../../core/assert.ts";
+import type { BucketName } from "../../core/ids.ts";
+import { bucketOfRecordKey } from "../../core/record-key.ts";
 import { msOfTimestamp, type HlcTimestamp } from "../../core/hlc.ts";
 import { PackedCache, type Packing } from "../../core/limits/packed-cache.ts";
 import { decodeVerified, versionWithTtl } from "../../core/version/record.ts";
@@ -10,9 +13,10 @@ import {
   type Ballot,
 } from "../../core/version/strong/ballot.ts";
 import { kindOfLease } from "../../core/version/strong/lease.ts";
-import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
+import { encodeStrong, type StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Version } from "../../core/version/version.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
+import type { Prepared } from "./prepared.ts";
 import type { Decided } from "./proposal.ts";
 import type { BatchModules } from "./operation-batch.ts";
 
@@ -37,9 +41,16 @@ const AGE_MS_MAX = 60_000;
 export interface PrePromised extends Omit<Decided, "votes"> {
   /** The highest ballot for which a replica rejected it, or `NO_BALLOT`. The proposer must then prepare above it. */
   readonly preemptedBy: Ballot;
+  /** The version of the cluster configuration in which the ballot was promised. */
+  readonly configVersion: number;
 }
 
-type KeyPlan = Pick<SequencerPlan, "configVersion" | "keyId" | "mirror">;
+export interface PrePromisedModules extends BatchModules {
+  /** A version of the cluster configuration since which no change has concerned the bucket. */
+  readonly unchangedSince: (bucket: BucketName) => number;
+}
+
+type KeyPlan = Pick<SequencerPlan, "configVersion" | "key" | "keyId" | "mirror">;
 
 /**
  * The ballots with which a proposer can skip the Paxos prepare phase. An acceptor that accepts ballot b also promises b
@@ -52,17 +63,16 @@ type KeyPlan = Pick<SequencerPlan, "configVersion" | "keyId" | "mirror">;
  * and n2 would find one ballot on a majority and take it for decided. It would return A or B, depending on which of
  * them sent the record. So {@link take} removes the ballot, {@link putBack} is only for one that was not used, and
  * nothing here survives a restart.
+ *
+ * Invariant: a ballot is used only with the replicas and the registers for which it was promised. After a rebalance,
+ * other replicas form a majority. After a bucket was recreated, or cleared for a mirror, the cached value would be
+ * resurrected. So a ballot outlives only the configuration changes that do not concern its bucket.
  */
 export class PrePromisedBallots {
-  readonly #modules: BatchModules;
+  readonly #modules: PrePromisedModules;
   readonly #cache = new PackedCache(BYTES_MAX, PACKING);
-  /**
-   * The version of the cluster configuration in which the ballots were promised. In another version, different
-   * replicas may form a majority, or the bucket may have been recreated under the same name.
-   */
-  #configVersion = 0;
 
-  constructor(modules: BatchModules) {
+  constructor(modules: PrePromisedModules) {
     this.#modules = modules;
   }
 
@@ -71,11 +81,12 @@ export class PrePromisedBallots {
    *
    * @returns undefined if there is none, or it is outdated, so that the proposal needs a prepare phase
    */
-  take({ configVersion, keyId, mirror }: KeyPlan): PrePromised | undefined {
-    if (configVersion !== this.#configVersion) this.#cache.clear();
-    this.#configVersion = configVersion;
+  take({ configVersion, key, keyId, mirror }: KeyPlan): PrePromised | undefined {
     const last = this.#cache.take(keyId);
     if (last === undefined) return undefined;
+    // The plan may be the older of the two, if it has waited for the key's mutex.
+    const oldest = Math.min(last.configVersion, configVersion);
+    if (oldest < this.#modules.unchangedSince(bucketOfRecordKey(key))) return undefined;
     const expiring = versionWithTtl(last.record);
     if (expiring !== undefined && this.#isInferredLeaseOverdue(expiring)) return undefined;
     const { windowLimits } = this.#modules;
@@ -108,13 +119,42 @@ export class PrePromisedBallots {
   }
 
   /** Returns a ballot that was taken but not used. */
-  putBack({ configVersion, keyId }: KeyPlan, last: PrePromised): void {
-    if (configVersion === this.#configVersion) this.#cache.set(keyId, last);
+  putBack({ keyId }: KeyPlan, last: PrePromised): void {
+    this.#cache.set(keyId, last);
+  }
+
+  /** Remembers the ballot of a new key's prepare phase. No proposal may have been sent with it. */
+  keepUnused(plan: KeyPlan, prepared: Prepared): void {
+    const {
+      ballot: promised,
+      intents,
+      isNew,
+      leaseEndsAt,
+      proposerSince,
+      registerValue,
+    } = prepared;
+    assert(isNew === true, "only the initial state is decided without a proposal");
+    const { configVersion, key } = plan;
+    const record = encodeStrong(key, { promised, accepted: NO_BALLOT, registerValue, intents });
+    this.putBack(plan, {
+      record,
+      leaseEndsAt,
+      proposerSince,
+      configVersion,
+      preemptedBy: NO_BALLOT,
+    });
   }
 
   /** Remembers the next, still unused ballot, which was promised with a decided proposal. */
   keep(plan: KeyPlan, { record, votes, leaseEndsAt, proposerSince }: Decided): void {
-    this.putBack(plan, { record, leaseEndsAt, proposerSince, preemptedBy: votes.preemptedBy });
+    const { configVersion } = plan;
+    this.putBack(plan, {
+      record,
+      leaseEndsAt,
+      proposerSince,
+      configVersion,
+      preemptedBy: votes.preemptedBy,
+    });
     // A replica's rejection may arrive after the majority has decided. It would reject every later pre-promised ballot.
     votes.onPreempted = (preemptedBy) => {
       const kept = this.#cache.get(plan.keyId);
@@ -128,13 +168,14 @@ export class PrePromisedBallots {
 /**
  * An entry's bytes in the cache:
  *
- *     leaseEndsAt, 8 (NaN: none) | proposerSince, 8 | is preempted, 1 | preemptedBy, only if so | record
+ *     leaseEndsAt, 8 (NaN: none) | proposerSince, 8 | configVersion, 4 | is preempted, 1 | [preemptedBy] | record
  */
 const PACKING: Packing<PrePromised> = {
-  sizeOf: ({ record }) => 2 * 8 + 1 + BALLOT_BYTES + record.bytes.length,
-  write(writer, { record, leaseEndsAt = Number.NaN, proposerSince, preemptedBy }) {
+  sizeOf: ({ record }) => 2 * 8 + 4 + 1 + BALLOT_BYTES + record.bytes.length,
+  write(writer, { record, leaseEndsAt = Number.NaN, proposerSince, configVersion, preemptedBy }) {
     writer.double(leaseEndsAt);
     writer.double(proposerSince);
+    writer.u32(configVersion);
     writer.u8(Number(preemptedBy !== NO_BALLOT));
     if (preemptedBy !== NO_BALLOT) writeBallot(writer, preemptedBy);
     writer.bytes(record.bytes);
@@ -142,9 +183,10 @@ const PACKING: Packing<PrePromised> = {
   read(reader) {
     const endsAt = reader.double();
     const proposerSince = reader.double();
+    const configVersion = reader.u32();
     const preemptedBy = reader.u8() === 0 ? NO_BALLOT : readBallot(reader);
     const record = decodeVerified(reader.rest()) as StrongRecord;
     const leaseEndsAt = Number.isNaN(endsAt) ? undefined : endsAt;
-    return { record, leaseEndsAt, proposerSince, preemptedBy };
+    return { record, leaseEndsAt, proposerSince, configVersion, preemptedBy };
   },
 };

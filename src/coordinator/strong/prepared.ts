@@ -29,6 +29,8 @@ export interface Prepared extends LockState {
   readonly leaseEndsAt: number | undefined;
   /** A majority has accepted `registerValue` under one ballot. */
   readonly isDecided: boolean;
+  /** None of the majority had accepted any proposal. */
+  readonly isNew?: boolean;
   /** Looks up the write ids that `registerValue` no longer lists. */
   readonly history: RegisterHistory;
   /**

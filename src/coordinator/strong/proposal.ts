@@ -154,6 +154,7 @@ export class Proposal {
       leaseEndsAt: leaseLeftMs === undefined ? undefined : awakeNow(clock) + leaseLeftMs,
       // The value found is known to be on a majority: this node decided it, or every promise has reported it.
       isDecided: isStillLast || quorum.isUnanimous,
+      isNew: found?.accepted === NO_BALLOT,
       history: reportedHistory(
         { lookedUp, areIncrements, reports: quorum.histories },
         found,

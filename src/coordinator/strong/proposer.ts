@@ -15,7 +15,7 @@ import { Proposal, type ProposalModules } from "./proposal.ts";
 import type { OperationBatch } from "./operation-batch.ts";
 import { VoteRounds } from "./vote-rounds.ts";
 import { localHistory } from "./local-history.ts";
-import { PrePromisedBallots, type PrePromised } from "./pre-promised.ts";
+import { PrePromisedBallots, type PrePromised, type PrePromisedModules } from "./pre-promised.ts";
 
 /** Limit on proposals per operation. A preempted operation retries on top of what the other proposer wrote. */
 const PROPOSALS_MAX = 16;
@@ -23,7 +23,8 @@ const PROPOSALS_MAX = 16;
 const PAUSE_MS = 4;
 const PAUSE_MS_MAX = 256;
 
-export interface ProposerModules extends Omit<ProposalModules, "votes"> {
+export interface ProposerModules
+  extends Omit<ProposalModules, "votes">, Pick<PrePromisedModules, "unchangedSince"> {
   readonly rng: Rng;
 }
 
@@ -62,6 +63,10 @@ export class Proposer {
       // A majority accepted that proposal, but one replica may have rejected it for a higher ballot (`preemptedBy`).
       // It would reject the pre-promised one too, so then start with a prepare phase above the higher ballot.
       let prepared = last?.preemptedBy === NO_BALLOT ? this.#preparedOf(last, batch) : undefined;
+      if (prepared !== undefined && last !== undefined && batch.responsesIfPrepared) {
+        this.#prePromised.putBack(plan, last);
+        return batch.responsesIfPrepared;
+      }
       // A batch that writes nothing, such as a read or a failed condition, needs no proposal if a majority still has
       // the last one. The ballot then stays unused, and can serve the next batch.
       if (prepared !== undefined && last !== undefined && proposal.changesNothing(prepared)) {
@@ -74,6 +79,11 @@ export class Proposer {
         // Either phase returns undefined if it is preempted, and throws if no majority responds. `prepare` picks a
         // ballot above that of `last`.
         prepared ??= await proposal.prepare(last);
+        // A value that was found may be undecided, and is cached only after a proposal.
+        if (prepared?.isNew === true && batch.responsesIfPrepared) {
+          this.#prePromised.keepUnused(plan, prepared);
+          return batch.responsesIfPrepared;
+        }
         const decided = prepared && (await proposal.decide(prepared));
         if (decided !== undefined) {
           this.#prePromised.keep(plan, decided);

@@ -18,6 +18,7 @@ import { runStep, type StepModules } from "../intents/steps.ts";
 import { KeyLockedError } from "../rounds/forward.ts";
 import { keysBeforeLock, lockSecondaries, type LockMode } from "./lock-order.ts";
 import type { AttemptEnd, Participant, TransactionPlan } from "./plan.ts";
+import { hasDistantQuorum, prepareAhead } from "./prepare-ahead.ts";
 import type { Strategy } from "./strategy.ts";
 
 // Two-phase commit over CASPaxos registers, as in Percolator (Peng and Dabek, OSDI 2010). An attempt locks each key
@@ -93,6 +94,7 @@ export class Attempt {
   /** A lock has failed for good, so those that still wait give up. */
   #hasFailed = false;
   #fastestLockMs = Infinity;
+  #preparing: Promise<void> | undefined;
   /** What each locked key of a full bucket would add to it. */
   readonly #growthBytes = new Map<RecordKey, number>();
 
@@ -127,13 +129,16 @@ export class Attempt {
       return await this.#commit();
     } finally {
       if (!this.mayHaveCommitted) await this.#release([...this.#possiblyLocked]);
+      if (this.#preparing !== undefined) await this.#preparing;
     }
   }
 
   /** @returns undefined if all keys are locked */
   async #lockAll(): Promise<AttemptEnd | undefined> {
-    const { primary, claim } = this.#strategy;
-    const primaryEnd = await this.#lock(primary, claim === "try" ? "try" : "wait");
+    const { primary, claim, order } = this.#strategy;
+    const primaryLock = this.#lock(primary, claim === "try" ? "try" : "wait");
+    if (this.#restarts === 0 && order === "parallel") this.#prepareSecondaries(primaryLock);
+    const primaryEnd = await primaryLock;
     if (primaryEnd !== undefined) return primaryEnd;
     return lockSecondaries(this.#plan.participants, this.#strategy, (participant, mode) => {
       const locking = this.#lock(participant, mode).catch((error: unknown) => {
@@ -146,6 +151,19 @@ export class Attempt {
         ? this.#outOfOrder(locking, () => this.#conflictAfterAbort())
         : locking;
     });
+  }
+
+  #prepareSecondaries(primaryLock: Promise<unknown>): void {
+    const distant = this.#plan.participants.filter(
+      (one) =>
+        one !== this.#strategy.primary &&
+        one.write !== undefined &&
+        hasDistantQuorum(one, this.#modules.replicas),
+    );
+    if (distant.length === 0) return;
+    this.#preparing = prepareAhead(distant, primaryLock, this.#plan, this.#modules);
+    // It is awaited only when the attempt ends.
+    this.#preparing.catch(() => undefined);
   }
 
   /**

@@ -90,6 +90,11 @@ export interface QueryStep {
   readonly kind: "query";
   /** The intent to report. Default: the key's exclusive lock, or else its first intent. Release 0.8.0 ignores it. */
   readonly id?: string | undefined;
+  /**
+   * The result is not needed, only a promised ballot for the key's next step. Release 0.8.0 ignores this, and gets
+   * one with the query's proposal.
+   */
+  readonly onlyPrepares?: boolean | undefined;
 }
 
 /**

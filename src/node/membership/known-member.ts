@@ -17,6 +17,8 @@ import type { NodeId } from "../../core/ids.ts";
 const ROUND_TRIP_WEIGHT = 0.25;
 /** A peer is congested if its heartbeats take this much longer than they do at best. */
 const CONGESTED_MS = 100;
+/** A peer is distant if its heartbeats take this long at best. */
+const DISTANT_MS = 10;
 /** The best round trip rises by this much per heartbeat, so that it follows a change of route. */
 const ROUND_TRIP_MIN_DRIFT_MS = 0.1;
 /** A disk that commits a batch within this time, on average, is not considered slow. */
@@ -111,6 +113,10 @@ export class KnownMember {
   recordOwnStall(stalledMs: number, now: Instant): void {
     this.detector.discountStall(stalledMs, now);
     this.#ownStallMs += stalledMs;
+  }
+
+  get isDistant(): boolean {
+    return this.#roundTripMinMs >= DISTANT_MS && !this.isCongested;
   }
 
   /** Whether heartbeats are queueing, in the peer, the network or this node. */

@@ -188,6 +188,10 @@ export class Membership {
     return this.#members.get(peer)?.isCongested === true;
   }
 
+  isDistant(peer: NodeId): boolean {
+    return this.#members.get(peer)?.isDistant === true;
+  }
+
   /** See `Replicas.witnessesSilence`. */
   witnessesSilence(witness: NodeId, suspect: NodeId): boolean {
     const since = this.#members.get(suspect)?.detector.silentSince;

@@ -65,6 +65,10 @@ export class MemberReplicas implements Replicas {
     return this.#modules.membership.isCongested(node);
   }
 
+  isDistant(node: NodeId): boolean {
+    return this.#modules.membership.isDistant(node);
+  }
+
   whileSuspect(node: NodeId, onCheck: () => void): () => void {
     return this.#modules.membership.whileSuspect(node, onCheck);
   }

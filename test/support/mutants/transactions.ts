@@ -31,9 +31,9 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   "secondaries-locked-with-primary": {
     breaks: "a transaction locks all keys at once, so its primary may be locked after an abort",
     file: ATTEMPT,
-    find: 'const primaryEnd = await this.#lock(primary, claim === "try" ? "try" : "wait");',
+    find: 'const primaryLock = this.#lock(primary, claim === "try" ? "try" : "wait");',
     replace:
-      'return (await awaitAll(this.#plan.participants.map((it) => this.#lock(it, "wait")))).find(Boolean); const primaryEnd = undefined;',
+      'return (await awaitAll(this.#plan.participants.map((it) => this.#lock(it, "wait")))).find(Boolean); const primaryLock = undefined;',
     also: [WITHOUT_BALLOT],
   },
   "primary-id-without-ballot": {

@@ -51,6 +51,8 @@ export interface VirtualClusterOptions {
   readonly wallOffsetsMs?: readonly number[];
   /** Programs to run instead of the current release, by node number. */
   readonly programs?: Readonly<Record<number, Program>>;
+  /** The one-way latency from the start. */
+  readonly latencyMs?: number;
   readonly seed?: number | string;
   /** A timeline to share with another cluster. */
   readonly time?: VirtualTime;
@@ -78,7 +80,7 @@ export class VirtualCluster {
   /** All peer requests so far, except heartbeats. */
   readonly requests: SentRequest[] = [];
   /** Decides how each message is delivered. The network's own faults apply in addition. */
-  deliveryPolicy: DeliveryPolicy = () => [LATENCY_MS];
+  deliveryPolicy: DeliveryPolicy;
   readonly #silenced = new Set<NodeId>();
   readonly #options: Partial<Config>;
   readonly #mirrorLink: MirrorLinkFactory | undefined;
@@ -90,8 +92,10 @@ export class VirtualCluster {
       options = {},
       wallOffsetsMs = [],
       programs = {},
+      latencyMs = LATENCY_MS,
       seed = 1,
     } = opts;
+    this.deliveryPolicy = () => [latencyMs];
     const ids = Array.from({ length: nodes }, (_, i) => parseNodeId(`n${i + 1}`));
     this.clusterConfig = clusterConfigOf(ids, bucket);
     this.time = opts.time ?? new VirtualTime({ drain });

@@ -48,6 +48,7 @@ export class StepBatch implements OperationBatch {
   /** The write ids that the prepare phase looks up in the write histories. */
   readonly writes: readonly SequencerPlan[];
   readonly addedIdsMax: number;
+  readonly responsesIfPrepared: readonly SequencerResponse[] | undefined;
   readonly #members: readonly Member[];
   /** Whether the latest round found the value due to expire, but locked. */
   #isDue: boolean | undefined;
@@ -70,6 +71,11 @@ export class StepBatch implements OperationBatch {
     this.preparePurpose = needsSpace ? "client" : "repair";
     this.writes = members.filter(({ step }) => looksUpWriteId(step)).map(({ plan }) => plan);
     this.addedIdsMax = members.filter(({ step }) => addsWriteId(step)).length;
+    if (members.every(({ step }) => step.kind === "query" && step.onlyPrepares === true))
+      this.responsesIfPrepared = members.map(() => ({
+        kind: "step",
+        result: { isApplied: false },
+      }));
   }
 
   /**

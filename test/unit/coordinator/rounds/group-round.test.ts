@@ -22,6 +22,7 @@ test.each([
     isPrompt: () => true,
     canSequence: () => true,
     isCongested: () => false,
+    isDistant: () => false,
     whileSuspect: () => () => {},
     witnessesSilence: () => false,
     cost: () => 0,

@@ -76,6 +76,7 @@ test("the replica that creates a version stores it locally first, so it has a co
         isPrompt: () => true,
         canSequence: () => true,
         isCongested: () => false,
+        isDistant: () => false,
         whileSuspect: () => () => {},
         witnessesSilence: () => false,
         cost: () => 0,

@@ -137,6 +137,7 @@ class ProposerFixture implements Replicas {
       incrementsKnownMs: () => 0,
     },
     highestWatermark: () => NO_TIMESTAMP,
+    unchangedSince: () => this.configVersion,
     buggify: NEVER,
     clock: this.#clock,
     hedging: new Hedging({ spareDelayMs: 50, spareDelayMinMs: 5 }),
@@ -186,6 +187,7 @@ class ProposerFixture implements Replicas {
   whileSuspect = () => (): void => {};
   witnessesSilence = (): boolean => false;
   isCongested = (): boolean => false;
+  isDistant = (): boolean => false;
   canSequence = (): boolean => true;
   cost = (): number => 0;
 
@@ -325,7 +327,7 @@ describe("a Paxos proposer", () => {
     expect(second.kind).toBe("written");
   });
 
-  test("repeats the prepare phase after a configuration change", async () => {
+  test("repeats the prepare phase after a configuration change that concerns the bucket", async () => {
     const fixture = new ProposerFixture();
     const phasesOfPut = async (id: string): Promise<number> => {
       // Each Paxos phase consumes one hook, so the missing hooks count the phases.

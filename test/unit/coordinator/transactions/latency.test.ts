@@ -8,7 +8,16 @@ import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import { needsPreviousReleases } from "../../../support/previous-release/release.ts";
 import { restartAllOn } from "../../../support/previous-release/restart-all.ts";
 import { valueOf, type VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { check, inLockOrder, Load, nodeOf, ROUND_TRIP_MS, spreadOut, timeOf } from "./load.ts";
+import {
+  check,
+  inLockOrder,
+  Load,
+  nodeOf,
+  openDistant,
+  ROUND_TRIP_MS,
+  spreadOut,
+  timeOf,
+} from "./load.ts";
 import { add, lockedKeys, openStrong, put, readAll, transact } from "./support.ts";
 
 const KEYS = inLockOrder(200);
@@ -30,13 +39,13 @@ async function openOnPreviousRelease(): Promise<VirtualCluster> {
 }
 
 test.each([
-  { proposers: [1, 2, 3], trips: [8, 6] },
-  { proposers: [2, 3, 1], trips: [8, 6] },
-  { proposers: [2, 3, 2], trips: [10, 8] },
+  { proposers: [1, 2, 3], trips: [7, 6] },
+  { proposers: [2, 3, 1], trips: [7, 6] },
+  { proposers: [2, 3, 2], trips: [9, 8] },
 ])(
   "n1 writes keys of the proposers $proposers in $trips round trips (new, recent)",
   async ({ proposers, trips }) => {
-    const cluster = await spreadOut(await openStrong());
+    const cluster = await openDistant();
     const keys = proposers.map(
       (number, at) =>
         KEYS.slice(50 * at).find((key) => cluster.preferenceList(key)[0] === `n${number}`) ?? "",

@@ -1,9 +1,12 @@
 import { compareBytes } from "../../../../src/core/encoding/bytes.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { TransactionOperation } from "../../../../src/ports/operations.ts";
-import type { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+import type {
+  VirtualCluster,
+  VirtualClusterOptions,
+} from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
-import { at, transact } from "./support.ts";
+import { at, openStrong, transact } from "./support.ts";
 
 export const ROUND_TRIP_MS = 30;
 
@@ -30,6 +33,13 @@ export async function spreadOut(
   cluster.deliveryPolicy = () => [ROUND_TRIP_MS / 2];
   await cluster.time.advance(2_000);
   for (const key of keys) await cluster.run(cluster.node(1).put(key, "1000"));
+  return cluster;
+}
+
+/** Nodes that were apart from the start, and so do not take the distance for congestion. */
+export async function openDistant(options?: VirtualClusterOptions): Promise<VirtualCluster> {
+  const cluster = await openStrong({ ...options, latencyMs: ROUND_TRIP_MS / 2 });
+  await cluster.time.advance(1_000);
   return cluster;
 }
 
