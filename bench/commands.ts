@@ -17,7 +17,7 @@ const OUT = "--out bench-results";
 const PORT = "--port 17080";
 
 const RELEASE_OPTIONS = [
-  "--part etcd,clients,single,lone,previous,txn",
+  "--part tls,etcd,clients,single,lone,previous,txn",
   "--rounds 5",
   "--before COMMIT",
   "--quick",

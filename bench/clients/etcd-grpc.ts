@@ -1,9 +1,9 @@
 /**
- * A load generator for etcd's own gRPC port. It shares the cores with etcd, so it encodes every request in advance and
- * uses no promise per call. The field numbers are those of `etcdserverpb/rpc.proto`.
+ * A load generator for etcd's own gRPC port. It shares the cores with etcd, so it encodes the requests of its key set in
+ * advance and uses no promise per call. The field numbers are those of `etcdserverpb/rpc.proto`.
  */
 import { createHistogram } from "node:perf_hooks";
-import { randomKeyIndexes, keyName, type KeySet } from "../load/keys.ts";
+import { randomKeyIndexes, keyName, newKeys, type KeySet } from "../load/keys.ts";
 import { CONNECTIONS, type Load, type LoadResult } from "../load/load.ts";
 import { resultOf } from "../load/loops.ts";
 import { GrpcConnection, type Request } from "./grpc.ts";
@@ -18,6 +18,7 @@ const TXN_KEYS = 3;
 export interface EtcdGrpcOptions {
   /** One connection each. They share the calls in flight equally. */
   readonly urls: readonly string[];
+  readonly ca?: string | undefined;
   readonly keySet: KeySet;
   /** A `Txn` compares the values of three keys and puts them. It needs a filled key set. */
   readonly write: "Put" | "Txn";
@@ -50,7 +51,9 @@ export class EtcdGrpc {
   }
 
   static async open(options: EtcdGrpcOptions, onFailure: (why: string) => void): Promise<EtcdGrpc> {
-    const connections = await Promise.all(options.urls.map((url) => GrpcConnection.open(url)));
+    const connections = await Promise.all(
+      options.urls.map((url) => GrpcConnection.open(url, options.ca)),
+    );
     return new EtcdGrpc(connections, options, onFailure);
   }
 
@@ -62,17 +65,27 @@ export class EtcdGrpc {
   }
 
   drive(load: Omit<Load, "target" | "keySet">): Promise<LoadResult> {
-    const draws = randomKeyIndexes(load.keys, this.#keySet);
+    const next = this.#requestsOf(load);
     const end = performance.now() + load.seconds * 1_000;
-    return this.#closedLoop(load.connections ?? CONNECTIONS, (now) => {
-      if (now >= end) return undefined;
-      const requests = Math.random() < load.getShare ? this.#reads : this.#writes;
-      return requests[draws[Math.floor(Math.random() * draws.length)] ?? 0];
-    });
+    return this.#closedLoop(load.connections ?? CONNECTIONS, (now) =>
+      now < end ? next() : undefined,
+    );
   }
 
   close(): void {
     for (const connection of this.#connections) connection.close();
+  }
+
+  #requestsOf({ keys, getShare }: Pick<Load, "keys" | "getShare">): () => Request | undefined {
+    if (keys === "new") {
+      const nextKey = newKeys();
+      return () => put(nextKey());
+    }
+    const draws = randomKeyIndexes(keys, this.#keySet);
+    return () => {
+      const requests = Math.random() < getShare ? this.#reads : this.#writes;
+      return requests[draws[Math.floor(Math.random() * draws.length)] ?? 0];
+    };
   }
 
   async #closedLoop(

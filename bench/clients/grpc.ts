@@ -1,9 +1,10 @@
 /**
- * Unary gRPC calls over cleartext HTTP/2 (RFC 9113), for load generation. `@grpc/grpc-js` and `node:http2` spend more CPU
+ * Unary gRPC calls over HTTP/2 (RFC 9113), for load generation. `@grpc/grpc-js` and `node:http2` spend more CPU
  * time on a call than etcd does, and so would measure themselves.
  */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
+import { connect as connectTls } from "node:tls";
 
 const PREFACE = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const FRAME = {
@@ -66,14 +67,18 @@ export class GrpcConnection {
   /** When the bytes that are being parsed arrived. */
   #receivedAt: number | undefined;
 
-  private constructor({ hostname, port, host }: URL) {
-    this.#requestHeaders = new HeaderEncoder(host);
+  private constructor(url: URL, ca: string | undefined) {
+    const { hostname, port, host } = url;
+    this.#requestHeaders = new HeaderEncoder(url);
     const buffer = Buffer.alloc(READ_BYTES);
     const onread = {
       buffer,
       callback: (length: number) => this.#receive(buffer.subarray(0, length)),
     };
-    this.#socket = connect({ host: hostname, port: Number(port), noDelay: true, onread });
+    const options = { host: hostname, port: Number(port), onread };
+    this.#socket =
+      ca === undefined ? connect(options) : connectTls({ ...options, ca, ALPNProtocols: ["h2"] });
+    this.#socket.setNoDelay();
     this.#socket.on("error", (error) => this.#fail(error.message));
     this.#socket.on("close", () => this.#fail(`the connection to ${host} has closed`));
     this.#socket.write(PREFACE);
@@ -82,9 +87,10 @@ export class GrpcConnection {
     this.#sendControl(FRAME.window, 0, uint32(RECEIVE_WINDOW_BYTES));
   }
 
-  static async open(url: string): Promise<GrpcConnection> {
-    const connection = new GrpcConnection(new URL(url));
-    await once(connection.#socket, "connect");
+  /** @param ca the CA certificate for an `https` URL */
+  static async open(url: string, ca?: string): Promise<GrpcConnection> {
+    const connection = new GrpcConnection(new URL(url), ca);
+    await once(connection.#socket, ca === undefined ? "connect" : "secureConnect");
     return connection;
   }
 
@@ -207,13 +213,13 @@ function failureOf({ request, isAccepted }: Call, status: string | undefined): s
 
 /** Sends each header once and then its index, as gRPC libraries do. A few methods never fill the dynamic table. */
 class HeaderEncoder {
-  readonly #authority: string;
+  readonly #url: URL;
   /** Oldest first. */
   readonly #table: string[] = [];
   readonly #blocks = new Map<string, Buffer>();
 
-  constructor(authority: string) {
-    this.#authority = authority;
+  constructor(url: URL) {
+    this.#url = url;
   }
 
   encode(method: string): Buffer {
@@ -222,9 +228,9 @@ class HeaderEncoder {
     const entries = this.#table.length;
     const block = Buffer.from([
       0x83, // :method POST
-      0x86, // :scheme http
+      this.#url.protocol === "https:" ? 0x87 : 0x86, // :scheme
       ...this.#field(":path", method),
-      ...this.#field(":authority", this.#authority),
+      ...this.#field(":authority", this.#url.host),
       ...this.#field("content-type", "application/grpc"),
       ...this.#field("te", "trailers"),
     ]);

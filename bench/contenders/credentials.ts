@@ -20,8 +20,16 @@ export interface Credentials {
   readonly nodeEnv: () => Readonly<Record<string, string>>;
 }
 
-/** Creates a CA and users in `folder` with the given `kv` command. This process then acts as the operator. */
-export async function setUpCredentials(folder: string, command: string): Promise<Credentials> {
+/**
+ * Creates a CA and users in `folder` with the given `kv` command. This process then acts as the operator.
+ *
+ * @param clients `tokens` requires no client certificates
+ */
+export async function setUpCredentials(
+  folder: string,
+  command: string,
+  clients: "verified" | "tokens" = "verified",
+): Promise<Credentials> {
   const authority = CertificateAuthority.create(folder, "authority");
   const ca = await readFile(authority.ca, "utf8");
   const users = join(folder, "users.json");
@@ -33,9 +41,11 @@ export async function setUpCredentials(folder: string, command: string): Promise
     return stdout.toString().trim();
   };
   const ada = authority.issue("DNS:ada", "ada");
-  await addUser("ada", "--role", "operator", "--no-token");
+  if (clients === "verified") {
+    await addUser("ada", "--role", "operator", "--no-token");
+    await actAs(ada, ca);
+  } else actWithToken(await addUser("ada", "--role", "operator"), ca);
   const token = await addUser("shop", "--role", "writer");
-  await actAs(ada, ca);
   return {
     authority,
     ca,
@@ -47,11 +57,24 @@ export async function setUpCredentials(folder: string, command: string): Promise
         KV_TLS_CA: authority.ca,
         KV_TLS_CERT: cert,
         KV_TLS_KEY: key,
-        KV_TLS_CLIENTS: "verified",
+        ...(clients === "verified" && { KV_TLS_CLIENTS: clients }),
         KV_USERS: users,
       };
     },
   };
+}
+
+/** Adds the token to this process's `fetch` calls, which pass their headers to the dispatcher as an object. */
+function actWithToken(token: string, ca: string): void {
+  setGlobalDispatcher(
+    new Agent({ connect: { ca } }).compose((dispatch) => (request, handler) => {
+      const headers = {
+        ...(request.headers as Record<string, string>),
+        authorization: `Bearer ${token}`,
+      };
+      return dispatch({ ...request, headers }, handler);
+    }),
+  );
 }
 
 /** Makes this process use the certificate for its own requests to the nodes. */

@@ -5,18 +5,23 @@ import { delimiter, join } from "node:path";
 import { ROOT } from "../root.ts";
 import { needsConda } from "../../test/support/conda-tools.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
-import { launchEtcd } from "../../test/support/stores/etcd.ts";
+import { launchEtcd, type EtcdMember } from "../../test/support/stores/etcd.ts";
 import { Servers } from "../../test/support/stores/servers.ts";
+import { KEY_MARK, VALUE_MARK, type HttpTarget } from "../load/template.ts";
 import type { Contender } from "./contender.ts";
+import type { Credentials } from "./credentials.ts";
 
 const MEMBERS = 3;
 /** Quota of each member's database. The default of 2 GB would stop a long run with large values. */
 const QUOTA_BYTES = 8 * 2 ** 30;
 
 export interface Etcd extends Contender {
-  /** The client URL of the leader. */
+  /** The HTTP URL of the leader. */
   readonly url: string;
   readonly urls: readonly string[];
+  readonly grpc: { readonly leader: string; readonly members: readonly string[] };
+  /** With TLS: the CA certificate, as PEM. */
+  readonly ca?: string;
 }
 
 /** Three members of etcd. The data in `directory` is reused and kept. */
@@ -27,14 +32,72 @@ export async function startEtcd(directory?: string): Promise<Etcd> {
     clientUrl: `http://127.0.0.1:${ports[index]}`,
     peerUrl: `http://127.0.0.1:${ports[MEMBERS + index]}`,
   }));
-  return Servers.launch({ data: directory }, async (servers) => {
+  return launch(members, [], directory);
+}
+
+/**
+ * With TLS for clients and mutual TLS between members, but without users. HTTP has its own port, as etcd recommends:
+ * on a shared TLS port, gRPC would run inside Go's slower HTTP server.
+ */
+export async function startSecureEtcd({ authority, ca }: Credentials): Promise<Etcd> {
+  const { stdout, stderr } = spawnSync("etcd", ["--help"], { encoding: "utf8" });
+  if (!(stdout + stderr).includes("--listen-client-http-urls"))
+    throw new Error(
+      "the etcd on PATH is too old: it has no --listen-client-http-urls. `.ci/newest-etcd DIR` gets a newer one",
+    );
+  const ports = await freePorts(3 * MEMBERS);
+  const members = Array.from({ length: MEMBERS }, (_, index) => ({
+    name: `m${index}`,
+    clientUrl: `https://127.0.0.1:${ports[index]}`,
+    peerUrl: `https://127.0.0.1:${ports[MEMBERS + index]}`,
+    httpUrl: `https://127.0.0.1:${ports[2 * MEMBERS + index]}`,
+  }));
+  const { cert, key } = authority.issue("IP:127.0.0.1", "etcd");
+  const etcd = await launch(members, [
+    `--cert-file=${cert}`,
+    `--key-file=${key}`,
+    `--peer-cert-file=${cert}`,
+    `--peer-key-file=${key}`,
+    `--peer-trusted-ca-file=${authority.ca}`,
+    "--peer-client-cert-auth",
+  ]);
+  return { ...etcd, ca };
+}
+
+function launch(
+  members: readonly EtcdMember[],
+  flags: readonly string[],
+  data?: string,
+): Promise<Etcd> {
+  return Servers.launch({ data }, async (servers) => {
     await launchEtcd(servers, members, [
       `--quota-backend-bytes=${QUOTA_BYTES}`,
       "--log-level=error",
+      ...flags,
     ]);
-    const urls = members.map(({ clientUrl }) => clientUrl);
-    return { pids: servers.pids, url: await leaderOf(urls), urls };
+    const urls = members.map(({ clientUrl, httpUrl }) => httpUrl ?? clientUrl);
+    const url = await leaderOf(urls);
+    const grpcUrls = members.map(({ clientUrl }) => clientUrl);
+    const grpc = { leader: grpcUrls[urls.indexOf(url)] ?? url, members: grpcUrls };
+    return { pids: servers.pids, url, urls, grpc };
   });
+}
+
+/** The leader's JSON gateway. It decodes keys and values, so the names of the keys must be valid base64. */
+export function gatewayTarget({ url, ca }: Etcd, valueBytes: number): HttpTarget {
+  const post = { method: "POST", headers: { "Content-Type": "application/json" } } as const;
+  const remainder = Buffer.alloc(valueBytes % 3).toString("base64");
+  return {
+    url,
+    ca,
+    get: { ...post, path: "/v3/kv/range", body: `{"key":"${KEY_MARK}"}` },
+    put: {
+      ...post,
+      path: "/v3/kv/put",
+      body: `{"key":"${KEY_MARK}","value":"${VALUE_MARK}${remainder}"}`,
+      valueChars: Math.floor(valueBytes / 3) * 4,
+    },
+  };
 }
 
 /**

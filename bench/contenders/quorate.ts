@@ -63,20 +63,29 @@ export function quorateTarget(
   {
     quorum,
     valueBytes,
-  }: { readonly quorum: "one" | "quorum" | "all"; readonly valueBytes: number },
+    ca,
+    token,
+  }: {
+    readonly quorum: "one" | "quorum" | "all";
+    readonly valueBytes: number;
+    readonly ca?: string;
+    readonly token?: string;
+  },
   bucket = "default",
 ): HttpTarget {
   // Quorum is the bucket's default, so the request omits the parameter, as most users do.
   const query = (parameter: "r" | "w"): string =>
     quorum === "quorum" ? "" : `?${parameter}=${quorum}`;
   const path = `/v1/kv/${bucket}/${KEY_MARK}`;
+  const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
   return {
     url,
-    get: { method: "GET", path: path + query("r"), headers: {}, body: undefined },
+    ca,
+    get: { method: "GET", path: path + query("r"), headers, body: undefined },
     put: {
       method: "PUT",
       path: path + query("w"),
-      headers: { "Content-Type": "text/plain" },
+      headers: { ...headers, "Content-Type": "text/plain" },
       body: VALUE_MARK,
       valueChars: valueBytes,
     },

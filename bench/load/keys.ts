@@ -1,8 +1,10 @@
+import { randomBytes } from "node:crypto";
+
 /**
  * How a load chooses keys. `apart`: every key once before any repeats, with consecutive keys far
- * apart.
+ * apart. `new`: keys outside the set, each used once.
  */
-export type KeyChoice = "uniform" | "zipf" | "apart";
+export type KeyChoice = "uniform" | "zipf" | "apart" | "new";
 
 /** Keys that are written together before a load uses them. */
 export interface KeySet {
@@ -33,11 +35,20 @@ export function keyName({ prefix }: KeySet, index: number): string {
   return `${prefix}${String(index).padStart(8, "0")}`;
 }
 
+/** A source of unused keys, which are scattered like session ids. */
+export function newKeys(): () => string {
+  const source = randomBytes(4).toString("hex");
+  let count = 0;
+  // Multiplying by an odd number permutes the 32-bit integers.
+  return () => (Math.imul(count++, 0x9e3779b1) >>> 0).toString(16).padStart(8, "0") + source;
+}
+
 /**
  * Key indices, generated in advance with a fixed seed. Every driver samples them uniformly, so all
  * use the same key distribution and none pays for generating it.
  */
 export function randomKeyIndexes(choice: KeyChoice, { count }: KeySet): Uint32Array {
+  if (choice === "new") throw new Error("this driver cannot generate new keys");
   if (choice === "apart")
     return Uint32Array.from({ length: count }, (_, nth) => indexApart(nth, count));
   const random = seeded(20_251);

@@ -4,7 +4,7 @@ import {
   performance,
   type RecordableHistogram,
 } from "node:perf_hooks";
-import { randomKeyIndexes, keyName, type KeySet } from "./keys.ts";
+import { randomKeyIndexes, keyName, newKeys, type KeyChoice, type KeySet } from "./keys.ts";
 import { CONNECTIONS, type Load, type LoadResult } from "./load.ts";
 import { openHttpSession } from "./http-session.ts";
 import type { Session } from "./session.ts";
@@ -151,20 +151,27 @@ interface Sender {
 }
 
 function sender({ keys, keySet, getShare }: Omit<Load, "target">): Sender {
-  const draws = randomKeyIndexes(keys, keySet);
+  const nextKey = keySource(keys, keySet);
   const histogram = createHistogram();
-  let turn = 0;
   return {
     histogram,
     async one(session, from) {
       const op = Math.random() < getShare ? "get" : "put";
-      turn += 1;
-      const at = keys === "apart" ? turn % draws.length : Math.floor(Math.random() * draws.length);
-      const index = draws[at] ?? 0;
-      const failure = await session.send(op, keyName(keySet, index));
+      const failure = await session.send(op, nextKey());
       histogram.record(Math.max(1, Math.round((performance.now() - from) * 1_000)));
       return failure === undefined;
     },
+  };
+}
+
+function keySource(keys: KeyChoice, keySet: KeySet): () => string {
+  if (keys === "new") return newKeys();
+  const draws = randomKeyIndexes(keys, keySet);
+  let turn = 0;
+  return () => {
+    turn += 1;
+    const at = keys === "apart" ? turn % draws.length : Math.floor(Math.random() * draws.length);
+    return keyName(keySet, draws[at] ?? 0);
   };
 }
 

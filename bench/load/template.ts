@@ -21,6 +21,8 @@ export interface HttpTarget {
   readonly url: string;
   /** Other servers of the same contender. A session gives each an equal share of the load; wrk drives only `url`. */
   readonly otherUrls?: readonly string[];
+  /** For a TLS session: the CA certificate, as PEM. */
+  readonly ca?: string | undefined;
   readonly get: Template;
   readonly put: Template;
 }

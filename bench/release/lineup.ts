@@ -1,6 +1,6 @@
 /** Starts the servers and load generators of a run, and stops them afterwards. */
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { mkdtemp, rm } from "node:fs/promises";
 import { delimiter, join } from "node:path";
 import { needsConda } from "../../test/support/conda-tools.ts";
 import { kvAndClientOfCommit } from "../../test/support/previous-release/release.ts";
@@ -9,16 +9,23 @@ import { folderPrefix } from "../../test/support/processes/leftovers.ts";
 import { ClientProcess, type Client } from "../clients/client-process.ts";
 import { VALUE_BYTES } from "../clients/store.ts";
 import { startBareServer } from "../contenders/bare.ts";
-import { setUpCredentials } from "../contenders/credentials.ts";
-import { revisionOf, startEtcd, type Etcd } from "../contenders/etcd.ts";
+import { setUpCredentials, type Credentials } from "../contenders/credentials.ts";
+import {
+  gatewayTarget,
+  revisionOf,
+  startEtcd,
+  startSecureEtcd,
+  type Etcd,
+} from "../contenders/etcd.ts";
 import { BUCKET, startNats } from "../contenders/nats.ts";
 import { createBucket, KV_FLAGS, NODES, quorateTarget } from "../contenders/quorate.ts";
 import { startRedis } from "../contenders/redis.ts";
-import { keySetOf } from "../load/keys.ts";
+import { keyName, keySetOf } from "../load/keys.ts";
 import { openHttpSession } from "../load/http-session.ts";
 import type { Session } from "../load/session.ts";
-import { fill, saturate } from "../load/loops.ts";
+import { fill, fillOver, saturate } from "../load/loops.ts";
 import type { HttpTarget } from "../load/template.ts";
+import { openTlsSession } from "../load/tls-session.ts";
 import { driveWithContexts, driveWithWrk } from "../load/wrk.ts";
 import { ROOT } from "../root.ts";
 import type { Driven } from "./rounds.ts";
@@ -26,6 +33,8 @@ import type { Driven } from "./rounds.ts";
 const KEY_SET = keySetOf(VALUE_BYTES);
 /** These get random values, which the clients that verify their reads must not see. */
 const PLAIN_KEY_SET = { prefix: "plain-", count: 4_000 };
+/** So do these. Their names are valid base64, for etcd's JSON gateway. */
+const HTTP_KEY_SET = { ...KEY_SET, prefix: "requests" };
 /** As the `kv` script sets it. */
 const KV_ENV = { MALLOC_ARENA_MAX: "2" };
 
@@ -43,7 +52,7 @@ export interface Nodes {
   readonly urls: readonly string[];
   /** The path of the client of the same build. */
   readonly client: string;
-  readonly credentials?: Readonly<Record<string, string>>;
+  readonly credentials?: Pick<Credentials, "ca" | "token">;
 }
 
 export class Lineup implements AsyncDisposable {
@@ -68,19 +77,20 @@ export class Lineup implements AsyncDisposable {
     return { ...(await this.nodes({ main: () => main })), client };
   }
 
-  /** With TLS for clients and peers, and a user's token. */
-  async secureNodes(): Promise<Nodes> {
+  async credentials(): Promise<Credentials> {
     const folder = await mkdtemp(folderPrefix("test"));
     this.#stops.push(() => rm(folder, { recursive: true, force: true }));
-    const { authority, ca, token, nodeEnv } = await setUpCredentials(folder, join(ROOT, "kv"));
-    const files = authority.issue("DNS:shop", "shop");
-    const [cert, key] = [await readFile(files.cert, "utf8"), await readFile(files.key, "utf8")];
-    return { ...(await this.nodes({ nodeEnv })), credentials: { ca, cert, key, token } };
+    return setUpCredentials(folder, join(ROOT, "kv"), "tokens");
+  }
+
+  /** With TLS for clients and peers, and a user's token. */
+  async secureNodes({ ca, token, nodeEnv }: Credentials): Promise<Nodes> {
+    return { ...(await this.nodes({ nodeEnv })), credentials: { ca, token } };
   }
 
   async kvClient(name: string, nodes: Nodes, bucket: Bucket): Promise<Driven> {
     const { pids, urls, client: module, credentials } = nodes;
-    await createBucket(urls[0] ?? "", bucket, BUCKETS[bucket]);
+    await addBucket(nodes, bucket);
     const options = { endpoints: urls, ...credentials };
     return this.#filled(name, pids, { library: "KvClient", module, bucket, options });
   }
@@ -125,12 +135,15 @@ export class Lineup implements AsyncDisposable {
     };
   }
 
-  /** Starts etcd and stores the keys. */
-  async etcd(): Promise<Etcd> {
-    const etcd = this.#own(await startEtcd());
+  /** Starts etcd, with TLS if there are credentials, and stores the keys. */
+  async etcd(credentials?: Credentials): Promise<Etcd> {
+    const etcd = this.#own(
+      await (credentials === undefined ? startEtcd() : startSecureEtcd(credentials)),
+    );
     await this.#filled("etcd", etcd.pids, {
       library: "gRPC",
-      urls: [etcd.url],
+      urls: [etcd.grpc.leader],
+      ca: etcd.ca,
       keySet: KEY_SET,
       write: "Put",
     });
@@ -139,7 +152,7 @@ export class Lineup implements AsyncDisposable {
 
   /** One connection for each entry of `urls`. After each turn of writes, checks that etcd has applied them all. */
   grpc(name: string, etcd: Etcd, urls: readonly string[], write: "Put" | "Txn" = "Put"): Driven {
-    const connection = { library: "gRPC", urls, keySet: KEY_SET, write } as const;
+    const connection = { library: "gRPC", urls, ca: etcd.ca, keySet: KEY_SET, write } as const;
     const client = this.#own(new ClientProcess(name, connection));
     const driven = drivenBy(client, name, etcd.pids);
     return {
@@ -175,17 +188,29 @@ export class Lineup implements AsyncDisposable {
     return drivenByWrk({ name, pids }, target);
   }
 
-  /** Drives the first node. Reads are left out where the bucket's setting does not affect them. */
-  async wrk(name: string, { pids, urls: [url = ""] }: Nodes, kind: Bucket): Promise<Driven> {
-    const bucket = `single-${kind}`;
-    await createBucket(url, bucket, BUCKETS[kind]);
+  gateway(name: string, etcd: Etcd): Promise<Driven> {
+    return this.#overTls(name, etcd.pids, gatewayTarget(etcd, VALUE_BYTES));
+  }
+
+  /** Single requests to the first node, in an existing bucket. */
+  https(
+    name: string,
+    { pids, urls: [url = ""], credentials }: Nodes,
+    bucket: Bucket,
+  ): Promise<Driven> {
+    const options = { quorum: "quorum", valueBytes: VALUE_BYTES, ...credentials } as const;
+    return this.#overTls(name, pids, quorateTarget(url, options, bucket));
+  }
+
+  /** Drives the first node, in an existing bucket. Reads are left out where the bucket's setting does not affect them. */
+  async wrk(name: string, { pids, urls: [url = ""] }: Nodes, bucket: Bucket): Promise<Driven> {
     const target = quorateTarget(url, { quorum: "quorum", valueBytes: VALUE_BYTES }, bucket);
-    const writesOnly = kind !== "lww" && kind !== "strong";
-    if (!writesOnly) await fill(target, KEY_SET);
+    const writesOnly = bucket !== "lww" && bucket !== "strong";
+    if (!writesOnly) await fill(target, HTTP_KEY_SET);
     return drivenByWrk(
       { name, pids, writesOnly },
       target,
-      kind === "siblings" ? bucket : undefined,
+      bucket === "siblings" ? bucket : undefined,
     );
   }
 
@@ -200,10 +225,26 @@ export class Lineup implements AsyncDisposable {
     return drivenBy(client, name, pids);
   }
 
+  async #overTls(name: string, pids: readonly number[], target: HttpTarget): Promise<Driven> {
+    const session = openTlsSession(target, keyName(HTTP_KEY_SET, 0).length);
+    this.#stops.push(() => session.close());
+    await fillOver(session, HTTP_KEY_SET);
+    return {
+      name,
+      pids,
+      drive: ({ mix: { keys, getShare }, ...turn }) =>
+        saturate(session, { ...turn, keys, getShare, keySet: HTTP_KEY_SET }),
+    };
+  }
+
   #own<T extends { stop(): unknown }>(started: T): T {
     this.#stops.push(() => started.stop());
     return started;
   }
+}
+
+export function addBucket({ urls: [url = ""] }: Nodes, bucket: Bucket): Promise<void> {
+  return createBucket(url, bucket, BUCKETS[bucket]);
 }
 
 function drivenBy(client: ClientProcess, name: string, pids: readonly number[]): Driven {
@@ -222,7 +263,7 @@ function drivenByWrk(who: Omit<Driven, "drive">, target: HttpTarget, bucket?: st
     drive: ({ mix: { keys, getShare }, seconds }) =>
       bucket !== undefined
         ? driveWithContexts({ url: target.url, bucket, valueBytes: VALUE_BYTES }, seconds)
-        : driveWithWrk({ target, keys, getShare, seconds, keySet: KEY_SET }, target),
+        : driveWithWrk({ target, keys, getShare, seconds, keySet: HTTP_KEY_SET }, target),
   };
 }
 

@@ -4,7 +4,7 @@ import { atLeastOne } from "../options.ts";
 
 /** The parts that the performance page shows. */
 const PAGE_PARTS = ["etcd", "txn", "clients", "single", "lone"] as const;
-const PARTS = [...PAGE_PARTS, "previous"] as const;
+const PARTS = [...PAGE_PARTS, "tls", "previous"] as const;
 export type Part = (typeof PARTS)[number];
 
 export interface ReleaseOptions {

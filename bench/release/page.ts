@@ -31,9 +31,10 @@ export async function writePage(results: Results): Promise<void> {
   console.error(`updated ${PAGE} and ${CHART}`);
 }
 
-/** Replaces what stands between `<!-- bench:NAME -->` and `<!-- /bench -->`. */
+/** Replaces what stands between `<!-- bench:NAME -->` and `<!-- /bench -->`, unless the block is empty. */
 export function withBlocks(page: string, blocks: Readonly<Record<string, string>>): string {
   return Object.entries(blocks).reduce((text, [name, block]) => {
+    if (block === "") return text;
     const marked = new RegExp(`(<!-- bench:${name} -->).*?(<!-- /bench -->)`, "s");
     if (!marked.test(text)) throw new Error(`${PAGE} has no marker <!-- bench:${name} -->`);
     return text.replace(
@@ -73,7 +74,9 @@ function panelOf(
 ): readonly string[] {
   const rows = BARS.map(([contender, label]) => ({
     colour: label.startsWith("Quorate") ? "#4c8fe8" : "#b6bec8",
-    rates: seriesOf(series.concurrent, { contender, mix: mix.name }).map((it) => it.perSecond),
+    rates: seriesOf(series.concurrent ?? [], { contender, mix: mix.name }).map(
+      (it) => it.perSecond,
+    ),
   }));
   const most = Math.max(...rows.flatMap(({ rates }) => rates));
   const width = (rate: number): number => Math.round((rate / most) * BAR_WIDTH_MAX);

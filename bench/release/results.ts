@@ -5,13 +5,13 @@ import type { Sample } from "./rounds.ts";
 /** The contenders, as the tables name them. */
 export const NAMES = {
   grpc: "etcd, gRPC",
+  gateway: "etcd, JSON gateway",
   txn: "etcd, `Txn` of 3 keys",
   transaction: "Quorate, transaction of 3 keys",
   unbatched: "Quorate, single `strong` PUT",
   strong: "Quorate, `strong`",
   lww: "Quorate, `lww`",
   async: "Quorate, `lww`, `async`",
-  tls: "Quorate, `lww`, TLS and users",
   siblings: "Quorate, `siblings`",
   feed: "Quorate, `lww`, change feed",
   strongBefore: "previous, `strong`",
@@ -22,13 +22,20 @@ export const NAMES = {
   bare: "bare `node:http`",
 } as const;
 
+/** Each series has its own rounds, and is absent if its part did not run. */
+export type Series = Readonly<
+  Partial<
+    Record<
+      "tlsSingle" | "tlsBatched" | "concurrent" | "single" | "batched" | "lone",
+      readonly Sample[]
+    >
+  >
+>;
+
 export interface Results {
   readonly machine: Machine;
   readonly options: ReleaseOptions;
   /** The other stores, such as "etcd 3.5.30". */
   readonly versions: readonly string[];
-  /** The connections with which etcd was fastest. */
-  readonly etcdLayout: { readonly writes: string; readonly reads: string } | undefined;
-  /** Each series has its own rounds, and is empty if its parts did not run. */
-  readonly series: Readonly<Record<"concurrent" | "single" | "lone", readonly Sample[]>>;
+  readonly series: Series;
 }

@@ -25,6 +25,7 @@ export const PUT: Mix = { name: "PUT", getShare: 0, keys: "uniform" };
 export const GET: Mix = { name: "GET", getShare: 1, keys: "uniform" };
 /** From Cooper et al., 2010, with whole values in place of fields. */
 export const YCSB_A: Mix = { name: "YCSB A", getShare: 0.5, keys: "zipf" };
+export const INSERT: Mix = { name: "insert", getShare: 0, keys: "new" };
 
 /** What one contender is asked to do for `seconds`. */
 export interface Turn {
@@ -53,6 +54,8 @@ export interface Sample extends LoadResult {
   readonly mix: string;
   readonly round: number;
   readonly serverMicros: number;
+  /** Of one server after the turn, on average. */
+  readonly residentMiB: number;
   /** The share of the machine's cores that did not go to this benchmark or stay idle. */
   readonly foreignShare: number;
 }
@@ -78,10 +81,26 @@ export async function measure(
       mix: mix.name,
       round,
       serverMicros: ((after.servers - before.servers) * 1e6) / load.requests,
+      residentMiB: usageOf(contender.pids).residentBytes / contender.pids.length / 2 ** 20,
       foreignShare: (after.foreign - before.foreign) / capacity,
     });
   }
   return samples;
+}
+
+/** Makes at least this many writes through each contender. V8 optimises code by how often it ran, not for how long. */
+export async function warmUp(
+  contenders: readonly Driven[],
+  { writes, connections }: { readonly writes: number; readonly connections: number },
+): Promise<void> {
+  for (const contender of contenders) {
+    for (let left = writes; left > 0;) {
+      const { requests, errors } = await contender.drive({ mix: PUT, seconds: 1, connections });
+      if (errors > 0 || requests === 0)
+        throw new Error(`${contender.name}, warm-up: ${requests} calls, ${errors} errors`);
+      left -= requests;
+    }
+  }
 }
 
 /** In seconds. */

@@ -1,15 +1,17 @@
-/** What `npm run bench -- release` measures, and for how long. The whole run takes about eight minutes on two cores. */
+/** What `npm run bench -- release` measures, and for how long. */
 import { provideEtcd, type Etcd } from "../contenders/etcd.ts";
 import { CONNECTIONS } from "../load/load.ts";
 import { thisMachine } from "../machine.ts";
-import { provide, type Lineup } from "./lineup.ts";
+import { addBucket, provide, type Lineup } from "./lineup.ts";
 import type { Part, ReleaseOptions } from "./options.ts";
-import { NAMES, type Results } from "./results.ts";
+import { NAMES, type Results, type Series } from "./results.ts";
 import {
   GET,
+  INSERT,
   measure,
   PUT,
   seriesOf,
+  warmUp,
   YCSB_A,
   type Driven,
   type Mix,
@@ -19,13 +21,21 @@ import {
 
 const CALLS_IN_FLIGHT = 256;
 const TURN_SECONDS = 1.5;
+/** With the 10,000 that store its keys, in each of two buckets: a node reaches its full speed after about 100,000 writes. */
+const WARM_UP_WRITES = 40_000;
 const QUICK_TURN_SECONDS = 0.2;
 /** On two cores, three new nodes need about this long under load to compile their code. */
 const NODE_WARM_UP_SECONDS = 20;
 const CLIENT_WARM_UP_SECONDS = 1;
 const TUNING = { rounds: 3, seconds: 0.5 } as const;
 /** The difference between two releases is small, so it takes many short rounds to tell it from the machine's drift. */
-const LONE = { roundsFactor: 3, seconds: 0.2, warmUpSeconds: 2 } as const;
+const LONE = { connections: 1, roundsFactor: 3, seconds: 0.2, warmUpSeconds: 2 } as const;
+const BATCHED = {
+  connections: CALLS_IN_FLIGHT,
+  roundsFactor: 1,
+  seconds: 0.8,
+  warmUpSeconds: 0.5,
+} as const;
 
 /** @param newLineup each series has its own servers, which stop before the next begins */
 export async function run(options: ReleaseOptions, newLineup: () => Lineup): Promise<Results> {
@@ -34,32 +44,75 @@ export async function run(options: ReleaseOptions, newLineup: () => Lineup): Pro
   // A missing program ends the run before it has measured anything.
   if (has("single")) provide("wrk");
   const versions = [
-    ...(has("etcd", "clients", "txn") ? [`etcd ${provideEtcd()}`] : []),
+    ...(has("tls", "etcd", "clients", "txn") ? [`etcd ${provideEtcd()}`] : []),
     ...(has("clients")
       ? [`NATS ${provide("nats-server")}`, `Redis ${provide("redis-server")}`]
       : []),
   ];
   const machine = thisMachine();
-  const inLineup = async <T>(
-    series: (lineup: Lineup, options: ReleaseOptions) => Promise<T>,
-  ): Promise<T> => {
+  let series: Series = {};
+  for (const [isWanted, measureIn] of [
+    [has("tls"), withTls],
+    [has("etcd", "clients", "txn"), concurrentCalls],
+    [has("single"), singleRequests],
+    [has("lone", "previous"), againstPrevious],
+  ] as const) {
+    if (!isWanted) continue;
     await using lineup = newLineup();
-    return await series(lineup, options);
-  };
-  const { samples = [], etcdLayout } = has("etcd", "clients", "txn", "previous")
-    ? await inLineup(concurrentCalls)
-    : {};
-  const single = has("single") ? await inLineup(singleRequests) : [];
-  const lone = has("lone") ? await inLineup(loneCalls) : [];
-  return { machine, options, versions, etcdLayout, series: { concurrent: samples, single, lone } };
+    series = { ...series, ...(await measureIn(lineup, options)) };
+  }
+  return { machine, options, versions, series };
 }
 
-/** All stores share one series of rounds, so that each has one rate on the page. */
+/** One cluster of each store serves both single requests and batched calls. */
+async function withTls(lineup: Lineup, { rounds, quick }: ReleaseOptions): Promise<Series> {
+  progress("TLS: starting");
+  const credentials = await lineup.credentials();
+  const etcd = await lineup.etcd(credentials);
+  const nodes = await lineup.secureNodes(credentials);
+  const clients = [
+    await lineup.kvClient(NAMES.lww, nodes, "lww"),
+    await lineup.kvClient(NAMES.strong, nodes, "strong"),
+    await fastestGrpc(lineup, etcd, { mixes: [PUT, GET, YCSB_A], quick }),
+  ];
+  const singles = [
+    await lineup.https(NAMES.lww, nodes, "lww"),
+    await lineup.https(NAMES.strong, nodes, "strong"),
+    await lineup.gateway(NAMES.gateway, etcd),
+  ];
+  progress("TLS: warming up");
+  const writes = quick ? 0 : WARM_UP_WRITES;
+  await warmUp(clients, { writes, connections: CALLS_IN_FLIGHT });
+  await warmUp(singles, { writes, connections: CONNECTIONS });
+  const seconds = quick ? QUICK_TURN_SECONDS : TURN_SECONDS;
+  const mixByMix = async (
+    contenders: readonly Driven[],
+    mixes: readonly Mix[],
+    connections: number,
+  ): Promise<readonly Sample[]> => {
+    const samples: Sample[] = [];
+    for (const mix of mixes) {
+      progress(`TLS: ${mix.name}, ${connections} in flight`);
+      const schedule: Schedule = { mixes: [mix], rounds, seconds, connections };
+      // This compiles the mix's own code, and reopens connections that were idle for too long.
+      if (!quick) await measure(contenders, { ...schedule, rounds: 1, seconds: 2 * seconds });
+      samples.push(...(await measure(contenders, schedule)));
+    }
+    return samples;
+  };
+  return {
+    tlsSingle: await mixByMix(singles, [PUT, GET], CONNECTIONS),
+    // New keys go last, because they evict the others from the caches.
+    tlsBatched: await mixByMix(clients, [PUT, GET, YCSB_A, INSERT], CALLS_IN_FLIGHT),
+  };
+}
+
+/** All stores share one series of rounds, so that each has one rate. */
 async function concurrentCalls(
   lineup: Lineup,
-  { parts, rounds, quick, before }: ReleaseOptions,
-): Promise<Pick<Results, "etcdLayout"> & { readonly samples: readonly Sample[] }> {
-  console.error("concurrent calls: starting and warming up");
+  { parts, rounds, quick }: ReleaseOptions,
+): Promise<Series> {
+  progress("concurrent calls: starting and warming up");
   const connections = CALLS_IN_FLIGHT;
   const contenders: Driven[] = [];
   const add = async (contender: Driven, seconds = CLIENT_WARM_UP_SECONDS): Promise<void> => {
@@ -71,50 +124,29 @@ async function concurrentCalls(
   const nodes = await lineup.nodes();
   await add(await lineup.kvClient(NAMES.strong, nodes, "strong"), NODE_WARM_UP_SECONDS / 2);
   await add(await lineup.kvClient(NAMES.lww, nodes, "lww"), NODE_WARM_UP_SECONDS);
-  if (parts.includes("previous")) {
-    const old = await lineup.nodesAt(before);
-    await add(await lineup.kvClient(NAMES.strongBefore, old, "strong"), NODE_WARM_UP_SECONDS / 2);
-    await add(await lineup.kvClient(NAMES.lwwBefore, old, "lww"), NODE_WARM_UP_SECONDS);
-  }
-  let etcdLayout: Results["etcdLayout"];
-  if (parts.some((part) => part === "etcd" || part === "clients" || part === "txn")) {
-    const etcd = await lineup.etcd();
-    const { reads, writes } = await tuneEtcd(
-      lineup,
-      etcd,
-      quick ? { rounds: 1, seconds: QUICK_TURN_SECONDS } : TUNING,
+  const etcd = await lineup.etcd();
+  const grpc = await fastestGrpc(lineup, etcd, { mixes: [PUT, GET], quick });
+  contenders.unshift(grpc);
+  if (parts.includes("txn")) {
+    await add(lineup.grpc(NAMES.txn, etcd, grpc.urls, "Txn"));
+    await add(await lineup.requests(NAMES.unbatched, nodes, "put"), NODE_WARM_UP_SECONDS / 4);
+    await add(
+      await lineup.requests(NAMES.transaction, nodes, "transaction"),
+      NODE_WARM_UP_SECONDS / 2,
     );
-    etcdLayout = { reads: reads.name, writes: writes.name };
-    contenders.unshift({
-      name: NAMES.grpc,
-      pids: etcd.pids,
-      drive: (turn) => (turn.mix === GET ? reads : writes).drive(turn),
-    });
-    if (parts.includes("txn")) {
-      await add(lineup.grpc(NAMES.txn, etcd, writes.urls, "Txn"));
-      await add(await lineup.requests(NAMES.unbatched, nodes, "put"), NODE_WARM_UP_SECONDS / 4);
-      await add(
-        await lineup.requests(NAMES.transaction, nodes, "transaction"),
-        NODE_WARM_UP_SECONDS / 2,
-      );
-    }
-    if (parts.includes("clients")) await add(lineup.etcd3(NAMES.etcd3, etcd), 3);
   }
   if (parts.includes("clients")) {
+    await add(lineup.etcd3(NAMES.etcd3, etcd), 3);
     await add(await lineup.nats(NAMES.nats));
     await add(await lineup.redis(NAMES.redis));
     await add(await lineup.kvClient(NAMES.async, nodes, "async"));
-    const secure = await lineup.secureNodes();
-    await add(await lineup.kvClient(NAMES.tls, secure, "lww"), NODE_WARM_UP_SECONDS);
   }
-  console.error("concurrent calls: measuring");
+  progress("concurrent calls: measuring");
   const mixes = parts.includes("clients") ? [PUT, GET, YCSB_A] : [PUT, GET];
   const seconds = quick ? QUICK_TURN_SECONDS : TURN_SECONDS;
   const samples: Sample[] = [];
-  // Creating a bucket makes every `strong` key prepare again, and in 0.7.0 so does each minute. The rounds measure the
-  // steady state, so these keys are written just before the first round.
-  const strong: readonly string[] = [NAMES.strong, NAMES.strongBefore];
-  const rewritten = contenders.filter(({ name }) => strong.includes(name));
+  // A change of the cluster configuration can make `strong` keys prepare again, and the rounds measure the steady state.
+  const rewritten = contenders.filter(({ name }) => name === NAMES.strong);
   if (!quick)
     await measure(rewritten, {
       mixes: [PUT],
@@ -124,26 +156,28 @@ async function concurrentCalls(
     });
   for (const mix of mixes)
     samples.push(...(await measure(contenders, { mixes: [mix], rounds, seconds, connections })));
-  return { samples, etcdLayout };
+  return { concurrent: samples };
 }
 
 interface EtcdLayout extends Driven {
   readonly urls: readonly string[];
 }
 
-/** Finds the connections with which etcd is fastest on this machine. */
-async function tuneEtcd(
+/** Drives each of the mixes over the connections with which etcd is fastest at it, and any other over those of a PUT. */
+async function fastestGrpc(
   lineup: Lineup,
   etcd: Etcd,
-  length: Pick<Schedule, "rounds" | "seconds">,
-): Promise<Record<"reads" | "writes", EtcdLayout>> {
+  { mixes, quick }: { readonly mixes: readonly Mix[]; readonly quick: boolean },
+): Promise<EtcdLayout> {
+  const { leader, members } = etcd.grpc;
   const layouts = Object.entries({
-    "one connection to the leader": [etcd.url],
-    "eight connections to the leader": Array.from({ length: 8 }, () => etcd.url),
-    "one connection to each member": etcd.urls,
-    "four connections to each member": etcd.urls.flatMap((url) => [url, url, url, url]),
+    "one connection to the leader": [leader],
+    "eight connections to the leader": Array.from({ length: 8 }, () => leader),
+    "one connection to each member": members,
+    "four connections to each member": members.flatMap((url) => [url, url, url, url]),
   }).map(([name, urls]): EtcdLayout => ({ ...lineup.grpc(name, etcd, urls), urls }));
-  const schedule = { ...length, mixes: [PUT, GET], connections: CALLS_IN_FLIGHT };
+  const length = quick ? { rounds: 1, seconds: QUICK_TURN_SECONDS } : TUNING;
+  const schedule = { ...length, mixes, connections: CALLS_IN_FLIGHT };
   const samples = await measure(layouts, schedule);
   const fastest = (mix: Mix): EtcdLayout => {
     const rateOf = ({ name }: Driven): number =>
@@ -152,39 +186,58 @@ async function tuneEtcd(
       console.error(`  etcd, ${one.name}: ${rateOf(one).toFixed(0)} ${mix.name}/s`);
     return layouts.reduce((best, layout) => (rateOf(layout) > rateOf(best) ? layout : best));
   };
-  return { writes: fastest(PUT), reads: fastest(GET) };
+  const writes = fastest(PUT);
+  const others = new Map(mixes.filter((mix) => mix !== PUT).map((mix) => [mix, fastest(mix)]));
+  return {
+    ...writes,
+    name: NAMES.grpc,
+    drive: (turn) => (others.get(turn.mix) ?? writes).drive(turn),
+  };
 }
 
-async function singleRequests(
-  lineup: Lineup,
-  { rounds, quick }: ReleaseOptions,
-): Promise<readonly Sample[]> {
-  console.error("single requests");
+async function singleRequests(lineup: Lineup, { rounds, quick }: ReleaseOptions): Promise<Series> {
+  progress("single requests");
   const nodes = await lineup.nodes();
   const contenders = [await lineup.wrkOnBareServer(NAMES.bare)];
-  for (const bucket of ["lww", "strong", "siblings", "feed"] as const)
-    contenders.push(await lineup.wrk(NAMES[bucket], nodes, bucket));
+  const buckets = ["lww", "strong", "siblings", "feed"] as const;
+  for (const bucket of buckets) await addBucket(nodes, bucket);
+  for (const bucket of buckets) contenders.push(await lineup.wrk(NAMES[bucket], nodes, bucket));
   // wrk runs for whole seconds.
   const schedule = { mixes: [PUT, GET], seconds: 1, connections: CONNECTIONS };
   if (!quick) await measure(contenders, { ...schedule, rounds: 1 });
-  return measure(contenders, { ...schedule, rounds });
+  return { single: await measure(contenders, { ...schedule, rounds }) };
 }
 
 /** Both clusters are new, so that they have had the same load to compile their code. */
-async function loneCalls(
+async function againstPrevious(
   lineup: Lineup,
-  { rounds, quick, before }: ReleaseOptions,
-): Promise<readonly Sample[]> {
-  console.error("lone calls");
+  { parts, rounds, quick, before }: ReleaseOptions,
+): Promise<Series> {
+  progress("previous release: starting");
   const [nodes, old] = [await lineup.nodes(), await lineup.nodesAt(before)];
+  // `strong` goes last, because in 0.8.0 creating a bucket makes all its keys prepare again.
   const contenders = [
-    await lineup.kvClient(NAMES.strong, nodes, "strong"),
-    await lineup.kvClient(NAMES.strongBefore, old, "strong"),
     await lineup.kvClient(NAMES.lww, nodes, "lww"),
     await lineup.kvClient(NAMES.lwwBefore, old, "lww"),
+    await lineup.kvClient(NAMES.strong, nodes, "strong"),
+    await lineup.kvClient(NAMES.strongBefore, old, "strong"),
   ];
-  const schedule = { mixes: [PUT, GET], connections: 1, seconds: LONE.seconds };
-  if (quick) return measure(contenders, { ...schedule, rounds });
-  await measure(contenders, { ...schedule, rounds: 1, seconds: LONE.warmUpSeconds });
-  return measure(contenders, { ...schedule, rounds: rounds * LONE.roundsFactor });
+  const inRounds = async ({
+    roundsFactor,
+    warmUpSeconds,
+    ...turn
+  }: typeof LONE | typeof BATCHED): Promise<readonly Sample[]> => {
+    progress(`previous release: ${turn.connections} in flight`);
+    const schedule = { ...turn, mixes: [PUT, GET] };
+    if (quick) return measure(contenders, { ...schedule, rounds });
+    await measure(contenders, { ...schedule, rounds: 1, seconds: warmUpSeconds });
+    return measure(contenders, { ...schedule, rounds: rounds * roundsFactor });
+  };
+  if (!parts.includes("previous")) return { lone: await inRounds(LONE) };
+  await warmUp(contenders, { writes: quick ? 0 : WARM_UP_WRITES, connections: CALLS_IN_FLIGHT });
+  return { batched: await inRounds(BATCHED), lone: await inRounds(LONE) };
+}
+
+function progress(step: string): void {
+  console.error(`${process.uptime().toFixed(0)} s: ${step}`);
 }

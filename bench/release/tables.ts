@@ -3,23 +3,63 @@ import { PREVIOUS_COMMIT, PREVIOUS_VERSION } from "../../test/support/previous-r
 import { median } from "../median.ts";
 import { markdownTable } from "../report/table.ts";
 import { NAMES, type Results } from "./results.ts";
-import { disturbanceOf, GET, PUT, seriesOf, YCSB_A, type Mix, type Sample } from "./rounds.ts";
+import {
+  disturbanceOf,
+  GET,
+  INSERT,
+  PUT,
+  seriesOf,
+  YCSB_A,
+  type Mix,
+  type Sample,
+} from "./rounds.ts";
 
 /** Above this share of a core, the gRPC generator may limit etcd. */
 const GENERATOR_SHARE_MAX = 0.5;
 
-type Figure = "perSecond" | "serverMicros" | "p50Ms";
+type Figure = "perSecond" | "serverMicros" | "p50Ms" | "residentMiB";
 type Column = readonly [head: string, cell: (contender: string) => string];
+type Workload = readonly [label: string, mix: Mix];
+
+export const BATCHED_WORKLOADS: readonly Workload[] = [
+  ["uniform writes", PUT],
+  ["uniform reads", GET],
+  ["YCSB A", YCSB_A],
+  ["new keys", INSERT],
+];
 
 /** By the name of the marker on the performance page. The block of a part that did not run is empty. */
 export function blocksOf(results: Results): Readonly<Record<string, string>> {
+  const {
+    tlsSingle = [],
+    tlsBatched = [],
+    concurrent = [],
+    single = [],
+    batched = [],
+    lone = [],
+  } = results.series;
+  const { before } = results.options;
+  const toPrevious = `÷ ${before === PREVIOUS_COMMIT ? PREVIOUS_VERSION : before}`;
   return {
     run: runText(results),
-    etcd: etcdTable(results),
-    transactions: transactionsTable(results.series.concurrent),
-    clients: clientsTable(results.series.concurrent),
-    single: singleTable(results.series.single),
-    lone: loneTable(results),
+    "tls-single": workloadTable(tlsSingle, NAMES.gateway, [
+      ["PUT", PUT],
+      ["GET", GET],
+    ]),
+    "tls-batched": workloadTable(tlsBatched, NAMES.grpc, BATCHED_WORKLOADS),
+    etcd: workloadTable(concurrent, NAMES.grpc, BATCHED_WORKLOADS),
+    transactions: transactionsTable(concurrent),
+    clients: clientsTable(concurrent),
+    single: singleTable(single),
+    batched: previousTable(batched, toPrevious, [
+      ["batched writes/s", PUT, "perSecond"],
+      ["batched reads/s", GET, "perSecond"],
+      ["resident MiB per node", PUT, "residentMiB"],
+    ]),
+    lone: previousTable(lone, toPrevious, [
+      ["lone PUT p50 ms", PUT, "p50Ms"],
+      ["lone GET p50 ms", GET, "p50Ms"],
+    ]),
   };
 }
 
@@ -27,9 +67,14 @@ export function blocksOf(results: Results): Readonly<Record<string, string>> {
 export function warningsOf({ options, series }: Results): readonly string[] {
   const warnings = Object.entries(series).flatMap(([name, samples]) => {
     const disturbance = disturbanceOf(samples);
-    return disturbance === undefined ? [] : `The ${name} calls were disturbed in ${disturbance}.`;
+    return disturbance === undefined
+      ? []
+      : `The series \`${name}\` was disturbed in ${disturbance}.`;
   });
-  if ([PUT, GET].some((mix) => generatorShare(series.concurrent, mix) > GENERATOR_SHARE_MAX))
+  const shares = Object.values(series).flatMap((samples) =>
+    BATCHED_WORKLOADS.map(([, mix]) => generatorShare(samples, mix)),
+  );
+  if (shares.some((share) => share > GENERATOR_SHARE_MAX))
     warnings.push("The gRPC generator may have limited etcd.");
   if (options.quick) warnings.push("This was a quick run without a warm-up.");
   return warnings;
@@ -46,31 +91,29 @@ function runText(results: Results): string {
   ].join("\n");
 }
 
-function etcdTable({ series: { concurrent: samples }, etcdLayout }: Results): string {
-  const toEtcd = (mix: Mix): Column => [
-    "÷ etcd",
-    ratioCell(samples, mix, "perSecond", () => NAMES.grpc),
+/** One row for each workload that was measured. */
+function workloadTable(
+  samples: readonly Sample[],
+  etcd: string,
+  workloads: readonly Workload[],
+): string {
+  const measured = workloads.filter(([, { name }]) => samples.some(({ mix }) => mix === name));
+  if (measured.length === 0) return "";
+  const column = (head: string, cellOf: (mix: Mix) => string): string[] => [
+    head,
+    ...measured.map(([, mix]) => cellOf(mix)),
   ];
-  const table = tableOf(
-    samples,
-    [NAMES.grpc, NAMES.strong, NAMES.lww],
-    [
-      ["writes/s", cell(samples, PUT, "perSecond")],
-      toEtcd(PUT),
-      ["CPU µs per write", cell(samples, PUT, "serverMicros")],
-      ["reads/s", cell(samples, GET, "perSecond")],
-      toEtcd(GET),
-      ["CPU µs per read", cell(samples, GET, "serverMicros")],
-      ["YCSB A, calls/s", cell(samples, YCSB_A, "perSecond")],
-    ],
-  );
-  if (etcdLayout === undefined) return table;
-  const percent = (mix: Mix): string => (generatorShare(samples, mix) * 100).toFixed(0);
-  return [
-    `${table}\n`,
-    `etcd wrote fastest with ${etcdLayout.writes}, and read fastest with ${etcdLayout.reads}.`,
-    `Its load generator used ${percent(PUT)} % and ${percent(GET)} % of a core.`,
-  ].join("\n");
+  return markdownTable([
+    ["calls/s", ...measured.map(([label]) => label)],
+    column(etcd, (mix) => cell(samples, mix, "perSecond")(etcd)),
+    ...(["strong", "lww"] as const).flatMap((mode) => [
+      column(`\`${mode}\``, (mix) => cell(samples, mix, "perSecond")(NAMES[mode])),
+      column("÷ etcd", (mix) => ratioCell(samples, mix, "perSecond", () => etcd)(NAMES[mode])),
+    ]),
+    column("CPU µs: etcd / `strong` / `lww`", (mix) =>
+      [etcd, NAMES.strong, NAMES.lww].map(cell(samples, mix, "serverMicros")).join(" / "),
+    ),
+  ]);
 }
 
 function transactionsTable(samples: readonly Sample[]): string {
@@ -87,10 +130,10 @@ function transactionsTable(samples: readonly Sample[]): string {
 }
 
 function clientsTable(samples: readonly Sample[]): string {
-  const { async, tls, etcd3, nats, redis, strongBefore, lwwBefore } = NAMES;
+  const { async, etcd3, nats, redis } = NAMES;
   return tableOf(
     samples,
-    [async, tls, etcd3, nats, redis, strongBefore, lwwBefore],
+    [async, etcd3, nats, redis],
     [
       ["writes/s", cell(samples, PUT, "perSecond")],
       ["CPU µs per write", cell(samples, PUT, "serverMicros")],
@@ -110,15 +153,16 @@ function singleTable(samples: readonly Sample[]): string {
   return tableOf(samples, [bare, lww, strong, siblings, feed], columns);
 }
 
-function loneTable({ series: { lone: samples }, options: { before } }: Results): string {
+function previousTable(
+  samples: readonly Sample[],
+  ratioHead: string,
+  figures: readonly (readonly [head: string, mix: Mix, figure: Figure])[],
+): string {
   const previous = (name: string): string =>
     name === NAMES.lww ? NAMES.lwwBefore : NAMES.strongBefore;
-  const columns = [PUT, GET].flatMap((mix): readonly Column[] => [
-    [`${mix.name} p50 ms`, cell(samples, mix, "p50Ms")],
-    [
-      `÷ ${before === PREVIOUS_COMMIT ? PREVIOUS_VERSION : before}`,
-      ratioCell(samples, mix, "p50Ms", previous),
-    ],
+  const columns = figures.flatMap(([head, mix, figure]): readonly Column[] => [
+    [head, cell(samples, mix, figure)],
+    [ratioHead, ratioCell(samples, mix, figure, previous)],
   ]);
   return tableOf(samples, [NAMES.strong, NAMES.lww], columns);
 }

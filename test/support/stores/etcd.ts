@@ -5,6 +5,8 @@ const PROBE_TIMEOUT_MS = 1_000;
 export interface EtcdMember {
   readonly name: string;
   readonly clientUrl: string;
+  /** Serves HTTP, which leaves only gRPC on `clientUrl`. */
+  readonly httpUrl?: string;
   readonly peerUrl: string;
   /** A command prefix, such as one that enters a network namespace. */
   readonly wrap?: readonly string[];
@@ -17,7 +19,7 @@ export async function launchEtcd(
   flags: readonly string[] = [],
 ): Promise<void> {
   const cluster = members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
-  for (const { name, clientUrl, peerUrl, wrap = [] } of members) {
+  for (const { name, clientUrl, httpUrl, peerUrl, wrap = [] } of members) {
     servers.start(name, [
       ...wrap,
       "etcd",
@@ -28,12 +30,13 @@ export async function launchEtcd(
       `--listen-peer-urls=${peerUrl}`,
       `--initial-advertise-peer-urls=${peerUrl}`,
       `--initial-cluster=${cluster}`,
+      ...(httpUrl === undefined ? [] : [`--listen-client-http-urls=${httpUrl}`]),
       ...flags,
     ]);
   }
-  for (const { name, clientUrl } of members) {
+  for (const { name, clientUrl, httpUrl = clientUrl } of members) {
     await servers.until(`etcd on ${name} to be healthy`, async () => {
-      const response = await fetch(`${clientUrl}/health`, {
+      const response = await fetch(`${httpUrl}/health`, {
         headers: { connection: "close" },
         signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
       });

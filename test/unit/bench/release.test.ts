@@ -2,6 +2,8 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { valueOf, verifyingSession } from "../../../bench/clients/store.ts";
+import { newKeys } from "../../../bench/load/keys.ts";
+import { verdictOf } from "../../../bench/load/tls-session.ts";
 import { parseOptions } from "../../../bench/release/options.ts";
 import { chartOf, withBlocks } from "../../../bench/release/page.ts";
 import { NAMES, type Results } from "../../../bench/release/results.ts";
@@ -10,6 +12,7 @@ import {
   interleaved,
   measure,
   PUT,
+  warmUp,
   type Sample,
 } from "../../../bench/release/rounds.ts";
 import { blocksOf, warningsOf } from "../../../bench/release/tables.ts";
@@ -19,32 +22,56 @@ const LOAD = { driver: "wrk", requests: 1_000, p50Ms: 1, p99Ms: 9, p999Ms: 9, er
 
 /** One sample for each rate, in consecutive rounds. */
 function rounds(contender: string, rates: readonly number[], rest: Partial<Sample> = {}): Sample[] {
-  const common = { ...LOAD, contender, mix: "PUT", serverMicros: 70, foreignShare: 0, ...rest };
+  const common = {
+    ...LOAD,
+    contender,
+    mix: "PUT",
+    serverMicros: 70,
+    residentMiB: 100,
+    foreignShare: 0,
+    ...rest,
+  };
   return rates.map((perSecond, round) => ({ ...common, perSecond, round }));
 }
 
 function resultsOf(concurrent: readonly Sample[]): Results {
-  const series = { concurrent, single: [], lone: [] };
-  return {
-    machine: MACHINE,
-    options: parseOptions([]),
-    versions: [],
-    etcdLayout: undefined,
-    series,
-  };
+  return { machine: MACHINE, options: parseOptions([]), versions: [], series: { concurrent } };
 }
 
 test("a ratio is the median of the rounds' ratios (4, 1 and 9), not the ratio of the medians (2)", () => {
   const samples = [
     ...rounds(NAMES.strong, [1_000, 2_000, 9_000]),
     ...rounds(NAMES.grpc, [250, 2_000, 1_000]),
+    ...rounds(NAMES.lww, [500, 4_000, 2_000], { serverMicros: 30 }),
   ];
-  expect(blocksOf(resultsOf(samples))["etcd"]?.split("\n")).toEqual([
-    "| store             | writes/s | ÷ etcd           | CPU µs per write |",
-    "| ----------------- | -------- | ---------------- | ---------------- |",
-    "| etcd, gRPC        | 1,000    |                  | 70               |",
-    "| Quorate, `strong` | 2,000    | 4.00 (1.00–9.00) | 70               |",
-  ]);
+  expect(blocksOf(resultsOf(samples))["etcd"]?.replaceAll(/ +/g, " ")).toContain(
+    "| uniform writes | 1,000 | 2,000 | 4.00 (1.00–9.00) | 2,000 | 2.00 (2.00–2.00) | 70 / 70 / 30 |",
+  );
+});
+
+test("a warm-up of 2,500 writes takes three turns of 1,000, and fails if a turn completes none", async () => {
+  const turns = [1_000, 1_000, 1_000, 0];
+  const drive = () => Promise.resolve({ ...LOAD, perSecond: 1, requests: turns.shift() ?? 1 });
+  const run = () => warmUp([{ name: "a", pids: [], drive }], { writes: 2_500, connections: 1 });
+  await run();
+  expect(turns).toEqual([0]);
+  await expect(run()).rejects.toThrow("a, warm-up: 0 calls");
+});
+
+test.each([
+  ["204 No Content\r\n", "pending"],
+  ["204 No Content\r\n\r\n", "ok"],
+  ["200 OK\r\nContent-Length: 2\r\n\r\na", "pending"],
+  ["200 OK\r\nContent-Length: 2\r\n\r\nab", "ok"],
+  ["200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", "failed"],
+  ["401 Unauthorized\r\nContent-Length: 0\r\n\r\n", "failed"],
+])("a TLS session judges the response %j as %s", (response, verdict) => {
+  expect(verdictOf(`HTTP/1.1 ${response}`)).toBe(verdict);
+});
+
+test("new keys repeat neither within a turn nor between turns", () => {
+  const keys = [newKeys(), newKeys()].flatMap((next) => Array.from({ length: 1_000 }, next));
+  expect(new Set(keys).size).toBe(2_000);
 });
 
 test("a run is disturbed by two slow rounds of five, but not by one", () => {
