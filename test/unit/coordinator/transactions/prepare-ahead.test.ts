@@ -57,15 +57,18 @@ test("a ballot that was left unused does not overwrite what another proposer has
   expect(valueOf(await cluster.run(n3.get(secondary)))).toBe("11");
 });
 
-test("a key that has a value, but no cached ballot, keeps the value", async () => {
+test("a key that has a value, but no cached ballot, is prepared once and keeps it", async () => {
   const cluster = await openDistant();
   const [primary, secondary] = keysOf(cluster);
   await cluster.run(cluster.node(2).put(secondary, "10"));
   const node = await cluster.coordinator();
   await cluster.run(cluster.node(2).stop());
+  cluster.requests.splice(0);
   await cluster.run(
     transact(node, [put(primary, "1"), { ...add(secondary, 1), ...check(secondary) }]),
   );
+  // One for each key, to the only peer that is left.
+  expect(cluster.requests.filter(({ kind }) => kind === "promise")).toHaveLength(2);
   expect(valueOf(await cluster.run(node.get(secondary)))).toBe("11");
 });
 
