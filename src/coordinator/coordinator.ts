@@ -43,16 +43,20 @@ import { LeadingSlashLog } from "./admission/leading-slash-log.ts";
 import { Quotas, type QuotasModules } from "./admission/quotas.ts";
 import { WriteBudget, type BudgetReservation } from "./admission/write-budget.ts";
 import { Batches } from "./batching/batches.ts";
+import { RequestGate } from "./batching/request-gate.ts";
+import { SharedReads } from "./batching/shared-reads.ts";
 import { ChangeFeed } from "./changes/change-feed.ts";
 import type { WaitingSubscribers } from "./changes/waiting-subscribers.ts";
 import { explainKey } from "./explain.ts";
 import { listValues } from "./listing/list-values.ts";
 import { Listings } from "./listing/listings.ts";
 import { measureRead, measureWrite } from "./measure.ts";
-import type { ProtocolModules } from "./protocol.ts";
+import type { ProtocolModules, SharedPhases } from "./protocol.ts";
 import { PROTOCOLS } from "./protocols.ts";
 import { BackgroundRepairs } from "./rounds/background-repairs.ts";
 import { Deadline } from "./rounds/deadline.ts";
+import { SharedQueries } from "./rounds/query-timestamp.ts";
+import { sharedWrites } from "./rounds/replicate.ts";
 import { bucketFor, placementOf, propertiesOf, quorumOf, targetOf, type Target } from "./target.ts";
 import { WaitingWrites } from "./waiting/waiting-writes.ts";
 import { Watcher } from "./watching/watcher.ts";
@@ -97,10 +101,13 @@ export class Coordinator implements Operations {
   readonly #admission: Admission;
   readonly #batches: Batches;
   readonly #changeFeed: ChangeFeed;
+  readonly #gate: RequestGate;
   /** Warns of keys like `/a/1` in a bucket that is partitioned by its first segment: they all share a partition. */
   readonly #leadingSlashes: LeadingSlashLog;
   readonly #listings: Listings;
   readonly #quotas: Quotas;
+  readonly #sharedPhases: SharedPhases;
+  readonly #sharedReads: SharedReads;
   readonly #transactions: Transactions;
   readonly #watcher: Watcher;
   readonly #writeBudget: WriteBudget;
@@ -113,15 +120,23 @@ export class Coordinator implements Operations {
       generateWriteId: () => this.#writeIds.next(),
     };
     this.#admission = new Admission(options, modules);
+    this.#gate = new RequestGate(modules.clock);
+    this.#sharedPhases = {
+      queries: new SharedQueries(this.#modules),
+      writes: sharedWrites(this.#modules),
+    };
+    this.#sharedReads = new SharedReads(this.#modules);
     this.#writeBudget = new WriteBudget(options, modules);
     const shared = { ...modules, admission: this.#admission, writeBudget: this.#writeBudget };
     this.#leadingSlashes = new LeadingSlashLog(modules);
     this.#listings = new Listings(shared);
-    const read = (request: ReadRequest): Promise<ReadResult> => this.read(request);
+    // The keys that a batch runs as single operations have left their group, so they must not join another.
+    const read = (request: ReadRequest): Promise<ReadResult> =>
+      this.#coordinate(keyReadOf(request), "alone");
     this.#quotas = new Quotas(options.processes ?? 1, { ...shared, read });
     // A batch has acquired the quotas and the byte budget for all of its writes.
     const write = async (request: WriteRequest): Promise<WriteResult> =>
-      await this.#coordinate(keyWriteOf(request, request.timeoutMs));
+      await this.#coordinate(keyWriteOf(request, request.timeoutMs), "alone");
     this.#batches = new Batches(options, {
       ...this.#modules,
       ...shared,
@@ -152,15 +167,8 @@ export class Coordinator implements Operations {
     this.#writeIds.start(this.#modules.rng);
   }
 
-  async read(request: ReadRequest): Promise<ReadResult> {
-    const { bucket, timeoutMs } = request;
-    return await this.#coordinate({
-      op: "read",
-      bucket,
-      request,
-      timeoutMs,
-      refused: "not-applied",
-    });
+  read(request: ReadRequest): Promise<ReadResult> {
+    return this.#coordinate(keyReadOf(request), sharingOf(request));
   }
 
   write(request: WriteRequest): Promise<WriteResult> {
@@ -190,7 +198,9 @@ export class Coordinator implements Operations {
         budget = await this.#writeBudget.acquire({ size, timeoutMs, refused, user, onRejected });
         ({ timeoutMs } = budget);
       }
-      const result = await this.#coordinate(keyWriteOf(withQuota, timeoutMs));
+      // A write with `wait` has just checked that its client is still there, and must not wait again.
+      const sharing = wait === undefined ? sharingOf(request) : "alone";
+      const result = await this.#coordinate(keyWriteOf(withQuota, timeoutMs), sharing);
       hasSucceeded = true;
       return result;
     } catch (error) {
@@ -204,17 +214,24 @@ export class Coordinator implements Operations {
   }
 
   /**
-   * The steps of every read and write of one key. Each wait is undefined unless it is needed, so that a request
+   * The steps of every read and write of one key. Each wait is undefined unless it is needed, so that a lone request
    * normally reaches its replicas synchronously. All steps share one timeout.
    */
-  #coordinate(operation: KeyRead): Promise<ReadResult>;
-  #coordinate(operation: KeyWrite): Promise<WriteResult>;
-  async #coordinate(operation: KeyRead | KeyWrite): Promise<ReadResult | WriteResult> {
+  #coordinate(operation: KeyRead, sharing: Sharing): Promise<ReadResult>;
+  #coordinate(operation: KeyWrite, sharing: Sharing): Promise<WriteResult>;
+  async #coordinate(
+    operation: KeyRead | KeyWrite,
+    sharing: Sharing,
+  ): Promise<ReadResult | WriteResult> {
     const { op, request, timeoutMs, refused } = operation;
     const { clock, clusterConfig, reusedNames, telemetry } = this.#modules;
     const admission = this.#admission;
     const begun = clock.now();
     const until = admission.deadlineOf(begun, timeoutMs);
+
+    // On a busy node, start together with the other requests that have already arrived, to share rounds with them.
+    const isBusy = admission.inFlight > 0 || this.#gate.expectsMore(begun);
+    const isShared = sharing === "shared" && isBusy && (await this.#gate.wait()) > 1;
 
     // 1. Wait for a newer cluster configuration, if this node knows of one.
     const configWait = admission.caughtUp(refused, until, operation);
@@ -246,6 +263,7 @@ export class Coordinator implements Operations {
 
     // 4. Count the operation as in flight. An await since step 2 would let a rebalance miss this operation.
     const admitted = admission.begin({ op, mode, key, request, timeoutMs, begun, refused });
+    if (isShared) admitted.deadline.isolatedIn = request.bucket;
     try {
       // 5. Run the rounds against the replicas.
       const result = await this.#runProtocol(operation, route, admitted.deadline);
@@ -269,13 +287,16 @@ export class Coordinator implements Operations {
   ): Promise<ReadResult | WriteResult> {
     const modules = this.#modules;
     const protocol = PROTOCOLS[target.properties.mode];
-    const result =
-      op === "read"
-        ? await protocol.read({ request, target, r: quorum, deadline }, modules)
-        : await protocol.write(
-            { request, content: request.content, target, w: quorum, deadline },
-            modules,
-          );
+    const isShared = deadline.isolatedIn !== undefined;
+    let result: ReadResult | WriteResult;
+    if (op === "read") {
+      const read = { request, target, r: quorum, deadline };
+      result = await (isShared ? this.#sharedReads.read(read) : protocol.read(read, modules));
+    } else {
+      const shared = isShared ? this.#sharedPhases : undefined;
+      const write = { request, content: request.content, target, w: quorum, deadline, shared };
+      result = await protocol.write(write, modules);
+    }
     if (!needsLease) return result;
     // The replicas have stored a write by now, so it may take effect even if this check fails.
     const outcome = op === "read" ? "not-applied" : "unknown";
@@ -438,7 +459,7 @@ export class Coordinator implements Operations {
   }
 
   idle(): Promise<void> {
-    return this.#admission.idle();
+    return this.#gate.released?.then(() => this.idle()) ?? this.#admission.idle();
   }
 }
 
@@ -467,6 +488,19 @@ interface Route {
   /** The quorum is valid only while this node has the configuration lease. */
   readonly needsLease: boolean;
   readonly version: number;
+}
+
+/** Whether an operation may share its rounds with other requests. */
+type Sharing = "shared" | "alone";
+
+/** A session may need other replicas, and a shared round records no spans. */
+function sharingOf({ session, span }: ReadRequest | WriteRequest): Sharing {
+  return session === undefined && span === undefined ? "shared" : "alone";
+}
+
+function keyReadOf(request: ReadRequest): KeyRead {
+  const { bucket, timeoutMs } = request;
+  return { op: "read", bucket, request, timeoutMs, refused: "not-applied" };
 }
 
 function keyWriteOf(request: WriteRequest, timeoutMs: number | undefined): KeyWrite {

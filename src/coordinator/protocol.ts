@@ -1,7 +1,5 @@
 import type { ContextTokens } from "../core/causal/context-tokens.ts";
 import type { NodeId, WriteId } from "../core/ids.ts";
-import type { DigestResponse, ReadResponse } from "../core/messages/response.ts";
-import type { ReplicaResponse } from "../core/response.ts";
 import type { SessionTokens } from "../core/session/session-tokens.ts";
 import type { KvRecord } from "../core/version/record.ts";
 import type { Content } from "../core/version/version.ts";
@@ -13,9 +11,10 @@ import type { Deadline } from "./rounds/deadline.ts";
 import type { ForwardResult } from "./rounds/forward.ts";
 import type { ForwardPlan } from "./rounds/forward-plan.ts";
 import type { WriteModules } from "./rounds/assign-timestamp.ts";
-import type { ReadModules } from "./rounds/quorum-read.ts";
+import type { ReadModules, ReadReply } from "./rounds/quorum-read.ts";
 import type { RestoreModules } from "./rounds/restore-write.ts";
-import type { WritePlan } from "./rounds/replicate.ts";
+import type { SharedQueries } from "./rounds/query-timestamp.ts";
+import type { SharedWrites, WritePlan } from "./rounds/replicate.ts";
 import type { WriteBackPlan } from "./rounds/write-back.ts";
 import type { Target } from "./target.ts";
 import { isFinal } from "../core/layout/finalisation.ts";
@@ -31,7 +30,7 @@ export interface Protocol {
   /** @throws KvError `session-invalid`, `read-unavailable`, `read-timeout`, `read-unconfirmed` */
   read(operation: ReadOperation, modules: ProtocolModules): Promise<ReadResult>;
   /**
-   * Decides one read of a batch, whose keys share one round of messages. Not for reads with a session.
+   * Decides a read from a round that it shared with other keys. Not for reads with a session.
    *
    * @returns undefined if these responses do not decide it, so that it needs `read`
    */
@@ -77,16 +76,15 @@ export interface Forwarding {
   ): WriteResult;
 }
 
-export interface ReadReply {
-  readonly node: NodeId;
-  readonly response: ReplicaResponse<ReadResponse | DigestResponse>;
-}
+export type { ReadReply };
 
 export interface ReadOperation {
   readonly request: Omit<ReadRequest, "timeoutMs">;
   readonly target: Target;
   readonly r: number;
   readonly deadline: Deadline;
+  /** A quorum of responses that `readFrom` could not decide. The read may continue from them. */
+  readonly replies?: readonly ReadReply[];
 }
 
 export interface WriteOperation {
@@ -96,6 +94,13 @@ export interface WriteOperation {
   readonly target: Target;
   readonly w: number;
   readonly deadline: Deadline;
+  /** Set if other requests start together with this one. Only `lww` needs it, because a sequencer has its own. */
+  readonly shared?: SharedPhases | undefined;
+}
+
+export interface SharedPhases {
+  readonly queries: SharedQueries;
+  readonly writes: SharedWrites;
 }
 
 export interface ProtocolModules extends ReadModules, WriteModules, StepModules, RestoreModules {

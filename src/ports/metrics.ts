@@ -99,6 +99,12 @@ export const METRICS = {
     labels: [],
     buckets: [1, 2, 4, 8, 16, 32],
   },
+  sharedRoundRequests: {
+    kind: "counter",
+    name: "kv_shared_round_requests_total",
+    help: "Single requests that shared a quorum round with others, by round; round and replica metrics count a shared round once",
+    labels: ["round"],
+  },
   roundDuration: {
     kind: "histogram",
     name: "kv_round_duration_seconds",

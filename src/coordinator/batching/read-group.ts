@@ -8,6 +8,7 @@ import { PROTOCOLS } from "../protocols.ts";
 import { readFailure } from "../rounds/quorum-read.ts";
 import { cachedCosts, queryOrder } from "../rounds/round.ts";
 import { GroupRound, type EndedSubgroup, type SubgroupQuorum } from "../rounds/group-round.ts";
+import { readDistinct } from "./distinct-keys.ts";
 import type { GroupRun, Group, ReadItem, Subgroup } from "./plan.ts";
 
 type Found = ReadResponse | DigestResponse;
@@ -66,9 +67,13 @@ export function readGroup(
       quorums,
       deadline,
       send: (replica, keys, onResponse, span) =>
-        replica.readMany(keys, deadline.at, onResponse, span),
+        readDistinct(keys, onResponse, (distinct, respond) =>
+          replica.readMany(distinct, deadline.at, respond, span),
+        ),
       sendDigest: (replica, keys, onResponse, span) =>
-        replica.digestMany(keys, deadline.at, onResponse, span),
+        readDistinct(keys, onResponse, (distinct, respond) =>
+          replica.digestMany(distinct, deadline.at, respond, span),
+        ),
       onEnded: (ended) => ended.forEach(settle),
     },
     modules,

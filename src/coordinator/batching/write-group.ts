@@ -26,7 +26,7 @@ import { cachedCosts, queryOrder } from "../rounds/round.ts";
 import { mayBeRetry } from "../rounds/fence-attempts.ts";
 import { GroupRound, type EndedSubgroup, type SubgroupQuorum } from "../rounds/group-round.ts";
 import type { GroupRun, Group, GroupedKey, WriteItem } from "./plan.ts";
-import { replicateGroup, SubgroupWrite, type PlannedRecord } from "./replicate-group.ts";
+import { replicateGroup, type PlannedRecord, type SubgroupWrite } from "./replicate-group.ts";
 import type { Dot } from "../../core/version/dot.ts";
 import { checkRetries, type StoredRetry } from "./fence-group.ts";
 import { restoreBase, restoredRecord } from "../rounds/restore-write.ts";
@@ -153,7 +153,7 @@ async function runWritePhase(
           ? recordAbove(plan, query, assigned)
           : restoredRecord(plan, base, assigned),
     }));
-    if (writes.length > 0) quorums.push(new SubgroupWrite(writes, each.quorum.replicas));
+    if (writes.length > 0) quorums.push({ writes, replicas: each.quorum.replicas });
   }
   if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
   const retries: StoredRetry[] = [];

@@ -3,7 +3,12 @@ import { NO_TIMESTAMP, timestampAfter, type HlcTimestamp } from "../../core/hlc.
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { WriteResult } from "../../ports/operations.ts";
-import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
+import {
+  writePlanOf,
+  type ProtocolModules,
+  type SharedPhases,
+  type WriteOperation,
+} from "../protocol.ts";
 import { confirmKnown } from "../rounds/known-write.ts";
 import { fenceAttempts, mayBeRetry } from "../rounds/fence-attempts.ts";
 import { announcedAttempt, queryTimestamp } from "../rounds/query-timestamp.ts";
@@ -27,13 +32,13 @@ export async function write(
   operation: WriteOperation,
   modules: ProtocolModules,
 ): Promise<WriteResult> {
-  const { request, target, w } = operation;
+  const { request, target, w, shared } = operation;
   const session = KeySession.of(request, target, modules);
   const plan = writePlanOf(operation, modules);
   const { version, acked } = await (request.restoreStart !== undefined
     ? writeRestored(request.restoreStart, plan, modules)
     : session === undefined
-      ? writeAbove(NO_TIMESTAMP, plan, modules)
+      ? writeAbove(NO_TIMESTAMP, plan, modules, shared)
       : writeInSession(session, plan, modules));
   return {
     version,
@@ -87,6 +92,7 @@ async function writeAbove(
   newestSeen: HlcTimestamp,
   plan: WritePlan,
   modules: WriteModules,
+  shared?: SharedPhases,
 ): Promise<Written> {
   // `actor` identifies this node as a writer. `latest` is the highest timestamp that a correct clock could show now.
   const { timestamp: own, actor, latest } = await assignPromptly(plan, modules.timestamps);
@@ -95,7 +101,8 @@ async function writeAbove(
   // learn of each other. undefined if R + W ≤ N, or until the upgrade that introduced it is finalised.
   const attempt = announcedAttempt(plan, own, modules, assigned.timestamp);
   const order = queryOrder(modules.replicas, plan.preferenceList);
-  let query = await queryTimestamp(plan, order, attempt, modules);
+  const sharedQuery = shared?.queries.query(plan, order, attempt);
+  let query = await (sharedQuery ?? queryTimestamp(plan, order, attempt, modules));
   const record = recordAbove(plan, query, assigned);
   const { timestamp } = record;
   // Witnesses are the replicas that know the write id. If there are none, and replicas that disagree have raised the
@@ -109,7 +116,8 @@ async function writeAbove(
   checkConnected(plan, modules);
   // Fault injection for tests: stall, so that other attempts and writes can overtake this one.
   if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
-  const acked = await replicate(plan, order, { record, timestamp, purpose: "client" }, modules);
+  const replicated = { record, timestamp, purpose: "client", shared: shared?.writes } as const;
+  const acked = await replicate(plan, order, replicated, modules);
   // `hasRival`: a replica has seen the query of another attempt, even if the client calls this one the first.
   if (attempt !== undefined && (mayBeRetry(plan) || query.hasRival))
     await fenceAttempts(plan, order, { tag: attempt.tag, stored: { record, timestamp } }, modules);

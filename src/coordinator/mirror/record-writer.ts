@@ -19,7 +19,7 @@ import type { KvRecord } from "../../core/version/record.ts";
 import { writeIdentity } from "../../core/version/write-identity.ts";
 import type { Instant } from "../../ports/clock.ts";
 import { type AdmissionModules, checkLease } from "../admission/admission.ts";
-import { replicateGroup, SubgroupWrite, type PlannedRecord } from "../batching/replicate-group.ts";
+import { replicateGroup, type PlannedRecord } from "../batching/replicate-group.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import { read } from "../rounds/quorum-read.ts";
@@ -199,9 +199,10 @@ export class RecordWriter {
       byReplicaSet.set(id, subgroup);
       subgroup.writes.push({ key, record, plan: subgroup.plan });
     }
-    const quorums = [...byReplicaSet.values()].map(
-      ({ plan, writes }) => new SubgroupWrite(writes, plan.preferenceList),
-    );
+    const quorums = [...byReplicaSet.values()].map(({ plan, writes }) => ({
+      writes,
+      replicas: plan.preferenceList,
+    }));
     const errors: KvError[] = [];
     await replicateGroup(quorums, this.#modules, (_, acked) => {
       if (acked instanceof KvError) errors.push(acked);

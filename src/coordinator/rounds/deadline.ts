@@ -1,3 +1,4 @@
+import type { BucketName } from "../../core/ids.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 import { spanNameOf, type Span } from "../../ports/tracing.ts";
 
@@ -35,6 +36,11 @@ export class Deadline {
   readonly countsUntil: Instant;
   /** The span of the operation, if it is traced. */
   readonly span: Span | undefined;
+  /**
+   * The bucket of a single request. `SharedRounds` isolates such requests, because they may come from different
+   * clients. undefined for the keys of a batch or a transaction, whose client waits for all of them anyway.
+   */
+  isolatedIn: BucketName | undefined;
   readonly #clock: Clock;
   #at: Instant;
   readonly #phases: (() => Phase)[] = [];

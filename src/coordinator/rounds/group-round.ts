@@ -35,12 +35,12 @@ interface GroupRoundPlan<I, T, Q> {
    * Requests only digests. If set, a subgroup uses `send` for its first replica, and this for its other initial
    * requests, so that the values travel only once. Hedged and fallback requests always use `send`.
    */
-  readonly sendDigest?: Send<I, T>;
+  readonly sendDigest?: Send<I, T> | undefined;
   /** Gets each subgroup once: all of them in one call, unless some are much slower than others. */
   readonly onEnded: (ended: readonly EndedSubgroup<Q>[]) => Promise<void> | void;
 }
 
-type Send<I, T> = (
+export type Send<I, T> = (
   replica: PeerHandler,
   items: readonly I[],
   onResponse: OnGroupResponse<T>,

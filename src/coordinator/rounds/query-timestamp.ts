@@ -63,10 +63,7 @@ interface KeyQuery extends KeyRound<TimestampQueryResponse>, TimestampQuery {
   readonly plan: WritePlan;
 }
 
-/**
- * Runs {@link queryTimestamp} for the writes that a sequencer starts together, with one message per node. A sequencer
- * is the replica that orders the `siblings` writes of a key, which coordinators forward to it.
- */
+/** Runs {@link queryTimestamp} for the writes that start together, with one message per node. */
 export class SharedQueries {
   readonly #modules: RoundModules;
   /** Either all queries of a message announce an attempt, or none does. */

@@ -5,6 +5,7 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { DigestResponse, ReadResponse } from "../../core/messages/response.ts";
 import { ReadQuorum } from "../../core/quorum/read-quorum.ts";
+import type { ReplicaResponse } from "../../core/response.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { BackgroundRepairs } from "./background-repairs.ts";
 import { queryOrder, Round, type RoundEnd, type RoundModules } from "./round.ts";
@@ -13,6 +14,13 @@ import type { RecordKey } from "../../core/record-key.ts";
 
 export interface ReadPlan extends WriteBackPlan {
   readonly readRepair: ReadRepair;
+  /** A quorum of responses from a shared round, which replaces this read's first round. */
+  readonly replies?: readonly ReadReply[] | undefined;
+}
+
+export interface ReadReply {
+  readonly node: NodeId;
+  readonly response: ReplicaResponse<ReadResponse | DigestResponse>;
 }
 
 export interface ReadModules extends RoundModules {
@@ -88,6 +96,10 @@ async function requestDigests(
     modules.clusterWatermark(key),
     modules.clusterWatermark(key, "siblings"),
   );
+  if (plan.replies !== undefined) {
+    for (const { node, response } of plan.replies) quorum.add(node, response);
+    return quorum;
+  }
   let queried = 0;
   const round = new Round<ReadResponse | DigestResponse>(
     {

@@ -140,7 +140,7 @@ function covers({ reason, sentAt, failure, tookMs }: SentRequest, overdueUpTo: I
   return tookMs !== undefined || sentAt > overdueUpTo + TIMER_GRAIN_MS;
 }
 
-function failuresText(failed: readonly ReplicaFailure[]): string {
+export function failuresText(failed: readonly ReplicaFailure[]): string {
   const each = failed.flatMap(({ node, failure }) =>
     failure === undefined ? [] : [`${node} ${reasonText(failure)}`],
   );

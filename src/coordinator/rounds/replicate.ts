@@ -22,7 +22,13 @@ import { quorumFailure } from "./replica-selector.ts";
 import { Round, type RoundModules } from "./round.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 import type { Instant } from "../../ports/clock.ts";
-import { SharedRounds, type KeyResult, type KeyRound, type SharedPhase } from "./shared-rounds.ts";
+import {
+  SharedRounds,
+  type KeyQuorum,
+  type KeyResult,
+  type KeyRound,
+  type SharedPhase,
+} from "./shared-rounds.ts";
 
 // The write phase of `lww` and `siblings` writes, and the plan and the errors that the writes of all modes share.
 // A sequencer is the replica to which the coordinator forwards a `siblings` or `strong` write, and which then runs it.
@@ -92,33 +98,36 @@ export interface Replicated {
    */
   readonly watchLocalWrite?: ((response: Promise<ReplicaResponse<"applied">>) => void) | undefined;
   /** Lets a client write share its messages with others. */
-  readonly shared?: SharedWrites;
+  readonly shared?: SharedWrites | undefined;
 }
 
 /** The write phase of one key, as it is shared with others. */
-interface KeyWrite extends KeyRound<"applied">, Pick<Replicated, "record" | "watchLocalWrite"> {
+interface KeyWrite extends KeyQuorum<"applied">, Pick<Replicated, "record" | "watchLocalWrite"> {
   readonly key: RecordKey;
 }
 
-/** The write phases of the client writes that a sequencer starts together, by their durability. */
-export type SharedWrites = Readonly<Record<Durability, SharedRounds<KeyWrite, "applied">>>;
+/** The write phases of the client writes that start together, by their durability. */
+export type SharedWrites = Readonly<
+  Record<Durability, SharedRounds<KeyWrite & KeyRound<"applied">, "applied">>
+>;
 
 export function sharedWrites(modules: RoundModules): SharedWrites {
   return {
-    sync: new SharedRounds(sharedWritePhase("sync", modules), modules),
-    async: new SharedRounds(sharedWritePhase("async", modules), modules),
+    sync: new SharedRounds(sharedWritePhase({ durability: "sync" }, modules), modules),
+    async: new SharedRounds(sharedWritePhase({ durability: "async" }, modules), modules),
   };
 }
 
-function sharedWritePhase(
-  durability: Durability,
+/** Either all writes of one round have a `watchLocalWrite`, or none does. */
+export function sharedWritePhase(
+  { durability, isMirrored }: Pick<WritePlan, "durability" | "isMirrored">,
   modules: RoundModules,
 ): SharedPhase<KeyWrite, "applied"> {
   return {
     name: "write",
-    send({ node, replica, deadline }, writes, onResponse) {
-      if (node !== modules.replicas.self)
-        return replica.writeMany({ writes, durability }, deadline, onResponse);
+    send({ node, replica, deadline, span }, writes, onResponse) {
+      if (node !== modules.replicas.self || writes[0]?.watchLocalWrite === undefined)
+        return replica.writeMany({ writes, durability, isMirrored }, deadline, onResponse, span);
       // The local write has no deadline, and each key's watcher gets its response even if the round has ended.
       const local = new Promise<GroupResponse<"applied">>((resolve) => {
         replica.writeMany({ writes, durability }, NO_DEADLINE, (response) => {

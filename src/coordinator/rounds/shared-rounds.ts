@@ -1,4 +1,4 @@
-import type { NodeId } from "../../core/ids.ts";
+import type { BucketName, NodeId } from "../../core/ids.ts";
 import {
   BATCH_ITEMS_MAX,
   GROUP_BYTES_MAX,
@@ -9,8 +9,9 @@ import type { Verdict } from "../../core/quorum/tally.ts";
 import { responseAt, type GroupResponse, type OnGroupResponse } from "../../core/response.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { PeerHandler } from "../../ports/peer-handler.ts";
+import type { Span } from "../../ports/tracing.ts";
 import { Deadline } from "./deadline.ts";
-import { GroupRound, type SubgroupQuorum } from "./group-round.ts";
+import { GroupRound, type Send as GroupSend, type SubgroupQuorum } from "./group-round.ts";
 import type { ReplicaFailure } from "./replica-selector.ts";
 import {
   roundEndOf,
@@ -27,14 +28,20 @@ import { labelOf } from "./round-monitor.ts";
  * earliest deadline applies to all, so this limits the time that a key loses by joining.
  */
 const DEADLINE_SPREAD_MAX = 1 / 16;
+/** The limit on that difference for single requests. It is about one busy turn of the event loop. */
+const ISOLATED_SPREAD_MS_MAX = 10;
 
 /** One key's part of a shared round. In this file, `key` is this object, not the key's bytes. */
-export interface KeyRound<T> {
+export interface KeyQuorum<T> {
+  readonly quorum: Quorum<T>;
+  readonly deadline: Deadline;
+}
+
+/** A key that has yet to find its group. */
+export interface KeyRound<T> extends KeyQuorum<T> {
   readonly preferenceList: readonly NodeId[];
   /** How many replicas are contacted initially. */
   readonly first: number;
-  readonly quorum: Quorum<T>;
-  readonly deadline: Deadline;
   /** The size of the record that is sent. */
   readonly bytes: number;
 }
@@ -46,29 +53,38 @@ export interface KeyResult {
 }
 
 export interface SharedPhase<K, T> {
-  readonly name: "timestamp" | "write" | "promise" | "accept";
-  send(to: Recipient, keys: readonly K[], onResponse: OnGroupResponse<T>): void;
+  readonly name: "read" | "timestamp" | "write" | "promise" | "accept";
+  readonly send: Send<K, T>;
+  /** Requests only digests, as in `GroupRound`. */
+  readonly sendDigest?: Send<K, T>;
 }
+
+type Send<K, T> = (to: Recipient, keys: readonly K[], onResponse: OnGroupResponse<T>) => void;
 
 interface Recipient {
   readonly node: NodeId;
   readonly replica: PeerHandler;
   readonly deadline: Instant;
+  readonly span: Span | undefined;
 }
 
 /** A key in a group, with its progress. */
 interface Entry<K> {
   readonly key: K;
   readonly resolve: (result: KeyResult | undefined) => void;
-  readonly reject: (error: unknown) => void;
   failed: ReplicaFailure[] | undefined;
   /** `alone`: a replica refused this key's query, which must be repeated in a round of its own to reach another. */
   end: RoundEnd | "alone" | undefined;
   isResolved: boolean;
 }
 
+interface Joined<K> extends Pick<Entry<K>, "key" | "resolve"> {
+  readonly reject: (error: unknown) => void;
+}
+
 interface Group<K> {
-  readonly entries: Entry<K>[];
+  readonly entries: Joined<K>[];
+  readonly isolatedIn: BucketName | undefined;
   /** The deadline of the first key. */
   readonly firstUntil: Instant;
   readonly spreadMs: number;
@@ -80,11 +96,12 @@ interface Group<K> {
 const NO_FAILURES: readonly ReplicaFailure[] = [];
 
 /**
- * Groups the rounds of unrelated keys. When a sequencer (the replica that orders a key's writes) starts the same phase
- * for several keys in one tick, as it does for a batch, they run as one `GroupRound` with one message per node. Each
- * key keeps its own quorum and outcome. `K` is what is sent for a key, and `T` a replica's response for it.
+ * Groups the rounds of unrelated keys. When a coordinator or a sequencer (the replica that orders a key's writes)
+ * starts the same phase for several keys in one tick, they run as one {@link SharedRound}. `K` is what is sent for a
+ * key, and `T` a replica's response for it.
  *
- * A `Group` collects the keys of one tick. It is then split into a `Subgroup` for each set of replicas.
+ * Single requests (`Deadline.isolatedIn`) never wait for each other's quorums. They share a round only within one
+ * bucket, because a replica refuses a whole message if one of its buckets has been removed.
  */
 export class SharedRounds<K extends KeyRound<T>, T> {
   readonly #phase: SharedPhase<K, T>;
@@ -112,7 +129,7 @@ export class SharedRounds<K extends KeyRound<T>, T> {
    * Adds the key to a group.
    *
    * @returns undefined, at once or through the promise, if the caller must run a round for this key alone. For a write
-   * or a Paxos phase, nothing has been sent then. A timestamp query, which contacts only some replicas at first, may
+   * or a Paxos phase, nothing has been sent then. A read or query, which contacts only some replicas at first, may
    * have been sent and refused by one. Its quorum has counted responses, so the caller starts again with a new one.
    */
   run(key: K): Promise<KeyResult | undefined> | undefined {
@@ -120,18 +137,25 @@ export class SharedRounds<K extends KeyRound<T>, T> {
     // A traced key runs alone too, because a shared round records no spans.
     if (bytes > GROUPED_VALUE_BYTES_MAX || deadline.span !== undefined || deadline.passed)
       return undefined;
-    const group = this.#open.findLast((open) => fits(open, key)) ?? this.#openGroup(deadline.at);
+    const group = this.#open.findLast((open) => fits(open, key)) ?? this.#openGroup(deadline);
     group.until = Math.min(group.until, deadline.at);
     group.bytes += bytes;
     return new Promise((resolve, reject) => {
-      const isResolved = false;
-      group.entries.push({ key, resolve, reject, failed: undefined, end: undefined, isResolved });
+      group.entries.push({ key, resolve, reject });
     });
   }
 
-  #openGroup(until: Instant): Group<K> {
-    const spreadMs = (until - this.#modules.clock.now()) * DEADLINE_SPREAD_MAX;
-    const group: Group<K> = { entries: [], firstUntil: until, spreadMs, until, bytes: 0 };
+  #openGroup({ at: until, isolatedIn }: Deadline): Group<K> {
+    const shareMs = (until - this.#modules.clock.now()) * DEADLINE_SPREAD_MAX;
+    const spreadMs = isolatedIn === undefined ? shareMs : Math.min(shareMs, ISOLATED_SPREAD_MS_MAX);
+    const group: Group<K> = {
+      entries: [],
+      isolatedIn,
+      firstUntil: until,
+      spreadMs,
+      until,
+      bytes: 0,
+    };
     this.#open.push(group);
     void this.#start(group);
     return group;
@@ -144,10 +168,13 @@ export class SharedRounds<K extends KeyRound<T>, T> {
     const { entries } = group;
     // No other key has joined, so there is nothing to share.
     if (entries.length === 1) return entries[0]?.resolve(undefined);
-    const { clock } = this.#modules;
+    const { clock, telemetry } = this.#modules;
     const deadline = new Deadline(clock, group.until - clock.now());
+    deadline.isolatedIn = group.isolatedIn;
+    if (group.isolatedIn !== undefined)
+      telemetry.metrics.sharedRoundRequests.with(labelOf(this.#phase.name)).add(entries.length);
     try {
-      await this.#runGroup(entries, deadline);
+      await this.#roundOf(entries, deadline).run();
     } catch (error) {
       for (const { reject } of entries) reject(error);
     } finally {
@@ -155,34 +182,10 @@ export class SharedRounds<K extends KeyRound<T>, T> {
     }
   }
 
-  #runGroup(entries: readonly Entry<K>[], deadline: Deadline): Promise<void> {
-    const { buggify, clock } = this.#modules;
-    const phase = this.#phase;
-    const { name } = phase;
-    const subgroups = this.#subgroupsOf(entries, { name, deadline, begunAt: clock.now(), clock });
-    // `timestamp` and `promise` (the Paxos prepare) store no value; a write phase follows them.
-    const isWrite = !HAS_NEXT_ROUND.has(name);
-    // Fault injection for the simulator.
-    let sendsLeft = isWrite && buggify("write-reaches-one-replica") ? 1 : Infinity;
-    return new GroupRound<K, T, Subgroup<K, T>>(
-      {
-        name,
-        quorums: subgroups,
-        deadline,
-        send: (replica, keys, onResponse, _span, node) => {
-          sendsLeft -= 1;
-          if (sendsLeft >= 0)
-            phase.send({ node, replica, deadline: deadline.at }, keys, onResponse);
-        },
-        onEnded: (ended) => ended.forEach(({ quorum }) => quorum.close()),
-      },
-      this.#modules,
-    ).run();
-  }
-
   /** Keys share a subgroup if they have the same replicas, and contact the same number of them initially. */
-  #subgroupsOf(entries: readonly Entry<K>[], round: RoundFacts): Subgroup<K, T>[] {
-    // Each value is a sparse array, indexed by `first`. `flat` skips the holes.
+  #roundOf(entries: readonly Joined<K>[], deadline: Deadline): SharedRound<K, T> {
+    const round = new SharedRound(this.#phase, deadline, this.#modules);
+    // Each value is a sparse array, indexed by `first`.
     const byReplicas = new Map<string, Subgroup<K, T>[]>();
     for (const entry of entries) {
       const { first, preferenceList } = entry.key;
@@ -192,11 +195,11 @@ export class SharedRounds<K extends KeyRound<T>, T> {
         byFirst = [];
         byReplicas.set(id, byFirst);
       }
-      const subgroup = byFirst[first] ?? new Subgroup<K, T>(this.#orderOf(entry.key), first, round);
+      const subgroup = byFirst[first] ?? round.addSubgroup(this.#orderOf(entry.key), first);
       byFirst[first] = subgroup;
-      subgroup.include(entry);
+      subgroup.include(entry.key, entry.resolve);
     }
-    return [...byReplicas.values()].flat();
+    return round;
   }
 
   /**
@@ -223,10 +226,59 @@ function fits<K>(
   { bytes, deadline }: Pick<KeyRound<never>, "bytes" | "deadline">,
 ): boolean {
   return (
+    group.isolatedIn === deadline.isolatedIn &&
     Math.abs(group.firstUntil - deadline.at) <= group.spreadMs &&
     group.entries.length < BATCH_ITEMS_MAX &&
     group.bytes + bytes <= GROUP_BYTES_MAX
   );
+}
+
+/** One phase of many keys, with one message per node. Each key keeps its own quorum and outcome. */
+export class SharedRound<K extends KeyQuorum<T>, T> {
+  readonly #phase: SharedPhase<K, T>;
+  readonly #facts: RoundFacts;
+  readonly #modules: RoundModules;
+  readonly #subgroups: Subgroup<K, T>[] = [];
+
+  constructor(phase: SharedPhase<K, T>, deadline: Deadline, modules: RoundModules) {
+    const { clock } = modules;
+    this.#phase = phase;
+    this.#facts = { name: phase.name, deadline, begunAt: clock.now(), clock };
+    this.#modules = modules;
+  }
+
+  /** @param first how many of the replicas are contacted initially */
+  addSubgroup(replicas: readonly NodeId[], first: number): Subgroup<K, T> {
+    const subgroup = new Subgroup<K, T>(replicas, first, this.#facts);
+    this.#subgroups.push(subgroup);
+    return subgroup;
+  }
+
+  run(): Promise<void> {
+    const { name, send, sendDigest } = this.#phase;
+    const { deadline } = this.#facts;
+    const isWrite = name === "write" || name === "accept";
+    // Fault injection for the simulator.
+    let sendsLeft = isWrite && this.#modules.buggify("write-reaches-one-replica") ? 1 : Infinity;
+    const adapt =
+      (sendKeys: Send<K, T>): GroupSend<K, T> =>
+      (replica, keys, onResponse, span, node) => {
+        sendsLeft -= 1;
+        if (sendsLeft >= 0)
+          sendKeys({ node, replica, deadline: deadline.at, span }, keys, onResponse);
+      };
+    return new GroupRound<K, T, Subgroup<K, T>>(
+      {
+        name,
+        quorums: this.#subgroups,
+        deadline,
+        send: adapt(send),
+        sendDigest: sendDigest && adapt(sendDigest),
+        onEnded: (ended) => ended.forEach(({ quorum }) => quorum.close()),
+      },
+      this.#modules,
+    ).run();
+  }
 }
 
 interface RoundFacts extends Pick<RoundModules, "clock"> {
@@ -242,14 +294,14 @@ interface RoundFacts extends Pick<RoundModules, "clock"> {
  * `include` adds the keys before the round. `GroupRound` then calls `sendTo` before each message, `add` with each
  * response, and `verdict` to see whether all keys have ended. `close` comes last.
  */
-class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
+class Subgroup<K extends KeyQuorum<T>, T> implements SubgroupQuorum<K, T> {
   readonly replicas: readonly NodeId[];
   readonly first: number;
   readonly #round: RoundFacts;
   readonly #entries: Entry<K>[] = [];
   /** The keys in each node's message, in the order of its responses. */
   readonly #sent = new Map<NodeId, readonly Entry<K>[]>();
-  /** Keys that go on to another phase wait for each other, so that they share that too. */
+  /** The keys of a batch that go on to another phase wait for each other, so that they share that too. */
   #delaysResults: boolean;
   #pending = 0;
   #hasFailed = false;
@@ -258,15 +310,15 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
     this.replicas = replicas;
     this.first = first;
     this.#round = round;
-    this.#delaysResults = HAS_NEXT_ROUND.has(round.name);
+    this.#delaysResults = HAS_NEXT_ROUND.has(round.name) && round.deadline.isolatedIn === undefined;
   }
 
   get items(): readonly K[] {
     return this.#entries.map(({ key }) => key);
   }
 
-  include(entry: Entry<K>): void {
-    this.#entries.push(entry);
+  include(key: K, resolve: Entry<K>["resolve"]): void {
+    this.#entries.push({ key, resolve, failed: undefined, end: undefined, isResolved: false });
     this.#pending += 1;
   }
 
@@ -323,7 +375,9 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
 
   /** Ends the key if its quorum has a verdict or its time is up. If not, the key's end is `otherwise`. */
   #decide(entry: Entry<K>, now: Instant, otherwise?: "alone"): void {
-    const { deadline, name } = this.#round;
+    const { deadline: common, name } = this.#round;
+    // A single request keeps its grace period for responses that a stalled process reads late.
+    const deadline = common.isolatedIn === undefined ? common : entry.key.deadline;
     entry.end = roundEndOf(name, entry.key.quorum.verdict(), deadline, now) ?? otherwise;
     if (entry.end === undefined) return;
     this.#pending -= 1;
@@ -339,12 +393,13 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
       entry.isResolved = true;
       // A `Deadline` also collects its operation's phases for the log. Copy the replicas' times from the group's
       // deadline to the key's, with the key's own duration and end.
-      entry.key.deadline.recordPhase(() => ({
-        ...deadline.phases()[0],
-        phase: labelOf(name),
-        ms,
-        end,
-      }));
+      if (entry.key.deadline !== deadline)
+        entry.key.deadline.recordPhase(() => ({
+          ...deadline.phases()[0],
+          phase: labelOf(name),
+          ms,
+          end,
+        }));
       entry.resolve(end === "alone" ? undefined : { end, failed });
     }
   }

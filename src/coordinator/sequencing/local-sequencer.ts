@@ -158,6 +158,7 @@ export class LocalSequencer implements Sequencer {
     deadline: Instant,
     onResponse: OnResponse<SequencerResponse>,
     span?: Span,
+    origin: "single" | "batch" = "single",
   ): void {
     const { clock, telemetry } = this.#modules;
     if (this.#isStopping) return onResponse({ kind: "refused", reason: "stopping" });
@@ -171,11 +172,9 @@ export class LocalSequencer implements Sequencer {
     }
     const now = clock.now();
     if (deadline <= now) return onResponse({ kind: "refused", reason: "expired" });
-    void this.#serve(
-      request,
-      new Deadline(clock, deadline - now, deadline - now, span),
-      onResponse,
-    );
+    const own = new Deadline(clock, deadline - now, deadline - now, span);
+    if (origin === "single" && request.step === undefined) own.isolatedIn = tenant;
+    void this.#serve(request, own, onResponse);
   }
 
   /** Runs an admitted request. Never rejects. */
@@ -248,7 +247,9 @@ export class LocalSequencer implements Sequencer {
     onResponse: OnGroupResponse<SequencerResponse>,
     span?: Span,
   ): void {
-    sequenceEach(this, { requests, deadline, span }, this.#modules.clock, onResponse);
+    const sequence: Sequencer["sequence"] = (request, until, onKey, keySpan) =>
+      this.sequence(request, until, onKey, keySpan, "batch");
+    sequenceEach({ sequence }, { requests, deadline, span }, this.#modules.clock, onResponse);
   }
 
   /**

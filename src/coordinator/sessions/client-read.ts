@@ -20,7 +20,7 @@ type ContextOf = (
  * A client's read of an `lww` or `siblings` key: a quorum read that returns nothing older than its session has seen.
  */
 export async function readForClient(
-  { request, target, r, deadline }: ReadOperation,
+  { request, target, r, deadline, replies }: ReadOperation,
   modules: ProtocolModules,
   contextOf?: ContextOf,
 ): Promise<ReadResult> {
@@ -28,13 +28,13 @@ export async function readForClient(
   const { key, preferenceList, extra, replicas } = target;
   const { w } = replicas;
   const readRepair = request.readRepair ?? target.properties.readRepair;
-  const plan = { key, preferenceList, extra, r, w, readRepair, deadline };
+  const plan = { key, preferenceList, extra, r, w, readRepair, deadline, replies };
   const found = await (session === undefined ? read(plan, modules) : session.read(plan, modules));
   return resultOf(found, { target, session, contextOf }, modules);
 }
 
 /**
- * The result of a read in a batch, from the responses to a round that it shared with other keys.
+ * The result of a read, from the responses to a round that it shared with other keys.
  *
  * @returns undefined if too few replicas responded or they disagree, so that the key needs a read of its own
  */
@@ -48,7 +48,7 @@ export function readFrom(
   const quorum = new ReadQuorum(
     key,
     { replicas, needed: r + extra },
-    modules.clusterWatermark(key),
+    modules.clusterWatermark(key, target.properties.mode),
   );
   for (const { node, response } of replies) quorum.add(node, response);
   const action = quorum.verdict() === "met" ? quorum.finalAction() : undefined;

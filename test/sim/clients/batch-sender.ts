@@ -8,6 +8,9 @@ import type { Client } from "./client.ts";
 import { Failover, isRetriable, nextAttemptNumber } from "./failover.ts";
 import { ATTEMPTS_MAX, REFUSED_PAUSE_MS, timeoutMs, withOtherContent } from "./plans.ts";
 
+/** Of the requests of a burst. Only those with equal timeouts share a round. */
+const OWN_TIMEOUT_SHARE = 1 / 8;
+
 interface Call {
   readonly client: Client;
   readonly plan: Plan;
@@ -101,11 +104,18 @@ export class BatchSender {
     const machine = await this.#modules.machine({ rng: this.#rng, failover }, this.#machine);
     this.#machine = machine;
     const isResponseLost = failover.losesResponse();
-    const batch = new Batch();
+    const batch = world.scenario.batches?.areBursts === true ? undefined : new Batch();
     const shared = { timeoutMs: timeoutMs(this.#rng) };
     const attempts = calls.map(
       async ({ client: { number, token, contexts, conditions }, plan }) => {
-        const request = { client: number, plan: { ...plan, ...shared }, machine, token, batch };
+        const hasOwnTimeout = batch === undefined && this.#rng.fraction() < OWN_TIMEOUT_SHARE;
+        const request = {
+          client: number,
+          plan: hasOwnTimeout ? plan : { ...plan, ...shared },
+          machine,
+          token,
+          batch,
+        };
         const operation = await attempt(world, { ...request, isResponseLost });
         if (world.scenario.retries !== undefined) failover.note(operation);
         contexts.note(operation);
@@ -113,8 +123,10 @@ export class BatchSender {
         return operation;
       },
     );
-    machine.receive((operations) => batch.send(operations));
-    countBatch(world, machine);
+    if (batch !== undefined) {
+      machine.receive((operations) => batch.send(operations));
+      countBatch(world, machine);
+    }
     const operations = await Promise.all(attempts);
     const failed = operations.filter(({ outcome }) => outcome !== "ok").length;
     if (failed === operations.length) await world.pause(REFUSED_PAUSE_MS * this.#rng.fraction());

@@ -9,6 +9,8 @@ export interface BatchScenario {
   readonly sizeMax: number;
   /** Clients start no operation after this much virtual time with faults: heartbeats cost more than batches. */
   readonly workMsMax: number;
+  /** The items are sent as single requests that arrive together. */
+  readonly areBursts?: boolean;
 }
 
 const SENDERS = 2;
@@ -16,6 +18,10 @@ const SINGLE_CLIENTS = 1;
 /** A run has about this many batches, which takes it a few virtual seconds. */
 const BATCHES = 70;
 const WORK_MS_MAX = 4_000;
+
+export function asBursts(scenario: Scenario): Scenario {
+  return { ...scenario, batches: scenario.batches && { ...scenario.batches, areBursts: true } };
+}
 
 /** Few keys give a batch duplicates and contention; more keys give it groups of keys that share replicas. */
 export function withBatches(scenario: Scenario, rng: SeededRng): Scenario {

@@ -5,7 +5,7 @@ import {
   type ReadRepair,
 } from "../../../src/core/buckets/bucket.ts";
 import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
-import { withBatches, type BatchScenario } from "./batch-scenario.ts";
+import { asBursts, withBatches, type BatchScenario } from "./batch-scenario.ts";
 import { withCoordination, type CoordinationScenario } from "./coordination-scenario.ts";
 import { generateFaults, generateFaultShare, type FaultKind } from "./fault-kinds.ts";
 import { generateKnobs, type Knobs } from "./knobs.ts";
@@ -328,6 +328,7 @@ function generateAny(seed: string, rng: SeededRng, wanted: ScenarioConstraints):
   ) {
     return generateTransactions(seed, rng, wanted);
   }
+  if (wanted.workload === "bursts") return asBursts(generateBatches(seed, rng, wanted));
   if (
     wanted.workload === "batches" ||
     (isChosenBySeed && rng.fork("is batches").fraction() < BATCHES_SHARE)

@@ -17,6 +17,7 @@ export type WorkloadKind = (typeof WORKLOAD_KINDS)[number];
 
 /**
  * - batches: most operations are sent in batches, while nodes join and leave.
+ * - bursts: as batches, but the operations arrive together as single requests.
  * - coordinators: any workload, while coordinator-only nodes come and go.
  * - followers: any workload, while subscribers copy the bucket from its change feed.
  * - forgetting: a register whose tombstones and expired values are garbage-collected.
@@ -37,6 +38,7 @@ export type WantedWorkload = WorkloadKind | (typeof WANTED_KINDS)[number];
 
 const WANTED_KINDS = [
   "batches",
+  "bursts",
   "coordinators",
   "followers",
   "forgetting",

@@ -163,6 +163,10 @@ export function requiredStates({
         : []),
     ];
   }
+  if (workload === "bursts") {
+    const rounds = mode === "strong" ? ["read", "promise", "accept"] : ["read", "learn", "write"];
+    return rounds.map((round) => `a single request shared its ${round} round`);
+  }
   if (workload === "transactions")
     return [...REQUIRED_OF_COORDINATION, ...REQUIRED_OF_TRANSACTIONS];
   if (workload === "unmounts") return ["several disks were absent", "a node finished a resync"];

@@ -82,6 +82,12 @@ export function countStates(
   }
   sometimes.note("a key finished in its group", telemetry.count("batchItems", "grouped"));
   sometimes.note("a key dropped to the single path", telemetry.count("batchItems", "dropped"));
+  for (const round of ["read", "learn", "write", "promise", "accept"]) {
+    sometimes.note(
+      `a single request shared its ${round} round`,
+      telemetry.count("sharedRoundRequests", round),
+    );
+  }
   for (const op of ["read", "learn"]) {
     sometimes.note("a hedged or fallback request was sent", telemetry.count("spareRequests", op));
   }

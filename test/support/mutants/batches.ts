@@ -4,10 +4,10 @@ import type { Mutant } from "./mutant.ts";
 export const BATCHES: Readonly<Record<string, Mutant>> = {
   "group-write-counts-messages": {
     breaks: "a replica's response acknowledges every key of a group, even those that it refused",
-    file: "src/coordinator/batching/replicate-group",
-    find: "key.quorum.add(node, responseAt(response, at));",
+    file: "src/coordinator/rounds/shared-rounds",
+    find: "const keyResponse = responseAt(response, at);",
     replace:
-      "key.quorum.add(node, response.kind === 'ok' ? { kind: 'ok', value: 'applied' } : response);",
+      "const keyResponse = response.kind === 'ok' && this.#round.name === 'write' ? { kind: 'ok', value: 'applied' } : responseAt(response, at);",
   },
   "group-read-skips-repair": {
     breaks: "a key of a group whose digests differ is returned without repair",
@@ -26,6 +26,15 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
         replace: "let action =",
       },
     ],
+  },
+  "shared-read-of-one-replica": {
+    breaks: "single reads that share a round return the first replica's record",
+    seeds: 20,
+    workload: "bursts",
+    checkers: ["regular", "monotonic-reads"],
+    file: "src/coordinator/batching/shared-reads",
+    find: "protocol.readFrom(operation, replies, modules)",
+    replace: "protocol.readFrom({ ...operation, r: 1 }, replies.slice(0, 1), modules)",
   },
   "group-ignores-known-write": {
     breaks: "a retried write of a group is applied again although a replica knows its write id",

@@ -7,7 +7,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     seeds: 50,
     checkers: ["write-order", "regular"],
     file: "src/coordinator/lww/write",
-    find: "let query = await queryTimestamp(plan, order, attempt, modules);",
+    find: "let query = await (sharedQuery ?? queryTimestamp(plan, order, attempt, modules));",
     replace: "let query = { newest: 0, recent: new Uint8Array(0), witnesses: [] };",
   },
   "query-quorum-of-one": {
@@ -128,8 +128,8 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     breaks: "a read uses the normal quorum size while a partition moves",
     checkers: ["regular"],
     file: "src/coordinator/rounds/quorum-read",
-    find: 'needed: r }, modules.clusterWatermark(key), modules.clusterWatermark(key, "siblings"));\n    let queried = 0;',
-    replace: "needed: plan.r }, modules.clusterWatermark(key));\n    let queried = 0;",
+    find: 'needed: r }, modules.clusterWatermark(key), modules.clusterWatermark(key, "siblings"));\n    if (plan.replies',
+    replace: "needed: plan.r }, modules.clusterWatermark(key));\n    if (plan.replies",
   },
   "unknown-as-not-applied": {
     breaks: "a write of unknown outcome is reported as not applied",
