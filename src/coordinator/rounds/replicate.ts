@@ -112,10 +112,12 @@ export type SharedWrites = Readonly<
 >;
 
 export function sharedWrites(modules: RoundModules): SharedWrites {
-  return {
-    sync: new SharedRounds(sharedWritePhase({ durability: "sync" }, modules), modules),
-    async: new SharedRounds(sharedWritePhase({ durability: "async" }, modules), modules),
-  };
+  const roundsOf = (durability: Durability): SharedWrites[Durability] =>
+    new SharedRounds<KeyWrite & KeyRound<"applied">, "applied">(
+      sharedWritePhase({ durability }, modules),
+      modules,
+    );
+  return { sync: roundsOf("sync"), async: roundsOf("async") };
 }
 
 /** Either all writes of one round have a `watchLocalWrite`, or none does. */

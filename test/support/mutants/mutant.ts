@@ -38,6 +38,7 @@ export interface Mutant extends Edit {
     | "quorums"
     | "ranges"
     | "batches"
+    | "bursts"
     | "buckets"
     | "lone-faults"
     | "followers"

@@ -107,6 +107,8 @@ describe("operations queued for one key of a strong bucket (N=3)", () => {
     const cluster = await open();
     dropMessages(cluster, "response", "accept");
     const proposer = proposerOf(cluster, "k");
+    // On a busy node, both writes start together.
+    void proposer.get("other");
     const results = Promise.allSettled([proposer.put("k", "a"), proposer.put("k", "b")]);
     await cluster.time.advance(20 * LATENCY_MS);
     cluster.cut(
