@@ -230,7 +230,8 @@ export class Coordinator implements Operations {
     const until = admission.deadlineOf(begun, timeoutMs);
 
     // On a busy node, start together with the other requests that have already arrived, to share rounds with them.
-    const isBusy = admission.inFlight > 0 || this.#gate.expectsMore(begun);
+    // A full node sheds its load at once.
+    const isBusy = !admission.isFull && (admission.inFlight > 0 || this.#gate.expectsMore(begun));
     const isShared = sharing === "shared" && isBusy && (await this.#gate.wait()) > 1;
 
     // 1. Wait for a newer cluster configuration, if this node knows of one.

@@ -180,6 +180,10 @@ export class Admission {
     return this.#inflight;
   }
 
+  get isFull(): boolean {
+    return this.#inflight >= this.#options.operationsMax;
+  }
+
   /** Resolves when no operation is in flight. The HTTP layer is responsible for rejecting new ones. */
   idle(): Promise<void> {
     if (this.#inflight === 0) return Promise.resolve();
@@ -244,11 +248,11 @@ export class Admission {
     const { op, mode, keys, request, begun, refused } = facts;
     const { clock, running, telemetry } = this.#modules;
     const { metrics } = telemetry;
-    const { operationsMax, requestTimeoutMaxMs } = this.#options;
+    const { requestTimeoutMaxMs } = this.#options;
     const timeoutMs = this.timeoutMs(facts.timeoutMs);
     const { user } = request;
     const weight = keys?.count ?? 1;
-    if (this.#inflight >= operationsMax && !this.#hasHeadroom(user, weight)) {
+    if (this.isFull && !this.#hasHeadroom(user, weight)) {
       metrics.refused.with("operationsMax").add();
       metrics.requests.with(op, mode, "overloaded").add(keys?.count);
       throw new KvError(

@@ -27,14 +27,14 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
       },
     ],
   },
-  "shared-read-of-one-replica": {
-    breaks: "single reads that share a round return the first replica's record",
+  "shared-read-reuses-result": {
+    breaks: "a single read shares the result of a read that began before it arrived",
     seeds: 20,
     workload: "bursts",
     checkers: ["regular", "monotonic-reads"],
     file: "src/coordinator/batching/shared-reads",
     find: "protocol.readFrom(operation, replies, modules)",
-    replace: "protocol.readFrom({ ...operation, r: 1 }, replies.slice(0, 1), modules)",
+    replace: "((this.results ??= {})[key.join()] ??= protocol.readFrom(operation, replies, modules))",
   },
   "group-ignores-known-write": {
     breaks: "a retried write of a group is applied again although a replica knows its write id",

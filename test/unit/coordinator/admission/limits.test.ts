@@ -178,6 +178,7 @@ describe("the limit on concurrent operations (operationsMax)", () => {
     const node = cluster.node(1);
     cluster.deliveryPolicy = () => [100];
     const running = [node.get("a"), node.put("b", "v")];
+    await cluster.time.advance(0);
     const sent = cluster.requests.length;
     for (const third of [node.get("c"), node.put("c", "v"), node.delete("c")]) {
       const error = await failureOf(third);

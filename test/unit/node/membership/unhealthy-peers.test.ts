@@ -107,7 +107,7 @@ function expectSlow(
 
 /** The times at which n3 was selected as a replica. Writes are excluded: they go to all replicas. */
 function selectionTimes({ requests }: Run): readonly number[] {
-  return requests.flatMap(({ kind, at }) => (kind === "write" ? [] : [at]));
+  return requests.flatMap(({ kind, at }) => (kind.startsWith("write") ? [] : [at]));
 }
 
 /** Expects that, from 2 s into the fault, under 1% of operations query n3 (as hedged requests). */
