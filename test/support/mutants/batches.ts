@@ -34,7 +34,8 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
     checkers: ["regular", "monotonic-reads"],
     file: "src/coordinator/batching/shared-reads",
     find: "protocol.readFrom(operation, replies, modules)",
-    replace: "((this.results ??= {})[key.join()] ??= protocol.readFrom(operation, replies, modules))",
+    replace:
+      "((this.results ??= {})[key.join()] ??= protocol.readFrom(operation, replies, modules))",
   },
   "group-ignores-known-write": {
     breaks: "a retried write of a group is applied again although a replica knows its write id",
