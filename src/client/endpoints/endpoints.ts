@@ -7,6 +7,7 @@ import { clearTimeout, setTimeout } from "../timer.ts";
 import { Activity } from "./activity.ts";
 import { BatchPolicy } from "./batch-policy.ts";
 import { CongestionWindow } from "./congestion-window.ts";
+import { nearestOf, type Distance } from "./distance.ts";
 import { parseEndpoint, parseEndpoints } from "./parse-endpoint.ts";
 import { Pool } from "./pool.ts";
 
@@ -48,6 +49,7 @@ interface Pools {
 export interface Endpoint extends Pools {
   readonly url: string;
   readonly activity: Activity;
+  distance: Distance | undefined;
   /** Why it is only a last resort, until it passes a probe or serves a call. */
   ejected: "failed" | "silent" | undefined;
   /** Whether it is in {@link EndpointSet.all}. A routing table may be older than that list. */
@@ -179,7 +181,7 @@ export class EndpointSet {
 
   /**
    * Like {@link pick}, but only returns an endpoint with capacity for a request of this size.
-   * @param route returns the endpoints to prefer; it is called only for a first attempt that need not wait
+   * @param route returns the endpoints of which to prefer the nearest; only a first attempt that need not wait calls it
    * @returns undefined if the call should wait, because only endpoints in cooldown, or none, have capacity
    */
   pickFree(
@@ -201,7 +203,11 @@ export class EndpointSet {
     const preferred = (tried.size === 0 ? route() : undefined)?.filter(
       (endpoint) => isAvailable(endpoint) && endpoint.isInUse,
     );
-    return this.#select(preferred?.[Math.floor(this.#random() * preferred.length)] ?? free);
+    if (preferred === undefined) return this.#select(free);
+    const nearest = nearestOf(preferred);
+    // Round-robin is more even than chance.
+    if (nearest.length === this.#endpoints.length) return this.#select(free);
+    return this.#select(nearest[Math.floor(this.#random() * nearest.length)] ?? free);
   }
 
   /** The eligible endpoint of the best rank; of several, the next in round-robin order. */
@@ -342,6 +348,7 @@ export class EndpointSet {
       url,
       ...this.#openPools(url),
       activity: new Activity(),
+      distance: undefined,
       ejected: undefined,
       isInUse: false,
       cooldownUntil: 0,

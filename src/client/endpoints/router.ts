@@ -3,6 +3,7 @@ import type { BucketName, Key } from "../../core/ids.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { partitionOfRecordKey, recordKey } from "../../core/record-key.ts";
 import type { ClientLimits } from "../options.ts";
+import { DistanceProbes } from "./distance-probes.ts";
 import type { Endpoint, EndpointSet } from "./endpoints.ts";
 import { Topology, type EndpointRoutes } from "./topology.ts";
 
@@ -21,6 +22,8 @@ interface RoutingTable {
   readonly writes: readonly (readonly Endpoint[])[];
   /** No partition has more than one endpoint for writes. */
   readonly hasProposers: boolean;
+  /** Every node that has responded stores every key, and may coordinate its writes. */
+  readonly isSymmetric: boolean;
 }
 
 interface BucketState {
@@ -40,6 +43,7 @@ export class Router {
   readonly #options: Pick<ClientLimits, "tokenAware" | "discoverNodes">;
   readonly #endpoints: EndpointSet;
   readonly #topology: Topology;
+  readonly #distances: DistanceProbes;
   readonly #now: () => number;
   readonly #buckets = new Map<string, BucketState>();
   #isRefreshing = false;
@@ -51,10 +55,11 @@ export class Router {
     this.#options = options;
     this.#endpoints = endpoints;
     this.#topology = new Topology(endpoints);
+    this.#distances = new DistanceProbes(endpoints, now);
     this.#now = now;
   }
 
-  /** Call it once per request. @returns undefined if all endpoints are equally good */
+  /** Call it once per request. @returns undefined if calls should be spread over all endpoints */
   preferred({
     method,
     target,
@@ -71,9 +76,12 @@ export class Router {
     const [, bucket, key64] = KEY_TARGET.exec(primary ?? keys?.[0]?.path ?? target) ?? [];
     if (bucket === undefined || key64 === undefined) return undefined;
     const table = this.#tableOf(bucket);
-    return (
-      table && (method === "GET" ? table.reads : table.writes)[partitionIn(table, bucket, key64)]
-    );
+    if (table === undefined) return undefined;
+    const replicas = table.isSymmetric
+      ? this.#endpoints.all
+      : (method === "GET" ? table.reads : table.writes)[partitionIn(table, bucket, key64)];
+    if (replicas !== undefined && replicas.length > 1) this.#distances.poll();
+    return replicas;
   }
 
   /** The one endpoint that should get this write, as in a `strong` or `siblings` bucket. */
@@ -131,7 +139,9 @@ export class Router {
 function tableOf(nodes: readonly EndpointRoutes[]): RoutingTable | undefined {
   const [first] = nodes;
   const isSymmetric = nodes.every(({ routes }) => routes.writes.length === PARTITION_COUNT);
-  if (first === undefined || isSymmetric) return undefined;
+  if (first === undefined) return undefined;
+  const partitionSegments = first.routes.partitionSegments || undefined;
+  if (isSymmetric) return { partitionSegments, reads: [], writes: [], hasProposers: false, isSymmetric };
   const byPartition = (kind: "reads" | "writes"): readonly (readonly Endpoint[])[] => {
     const lists = Array.from({ length: PARTITION_COUNT }, (): Endpoint[] => []);
     for (const { endpoint, routes } of nodes) {
@@ -139,10 +149,9 @@ function tableOf(nodes: readonly EndpointRoutes[]): RoutingTable | undefined {
     }
     return lists;
   };
-  const partitionSegments = first.routes.partitionSegments || undefined;
   const writes = byPartition("writes");
   const hasProposers = writes.every(({ length }) => length <= 1);
-  return { partitionSegments, reads: byPartition("reads"), writes, hasProposers };
+  return { partitionSegments, reads: byPartition("reads"), writes, hasProposers, isSymmetric };
 }
 
 function partitionIn({ partitionSegments }: RoutingTable, bucket: string, key64: string): number {
