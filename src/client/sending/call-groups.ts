@@ -12,10 +12,11 @@ const TARGET_CALLS = { min: 32, max: 128, maxPerEndpoint: 32 };
 /** Even if JSON escapes every character, the request stays below the 1 MiB that the supplied proxies can retry. */
 const BATCH_BYTES_MAX = 128 * 1024;
 /**
- * Limit on the followers in flight for one key. A sequencer serves a key's operations one by one, so a burst must wait
- * in the client, where its timeouts do not run. The limit on requests sees to that for all calls but followers.
+ * Limit on the followers in flight that write one key. A sequencer serves a `siblings` key's writes one by one, and a
+ * `strong` key's eight at a time, so a burst must wait in the client, where its timeouts do not run. The limit on
+ * requests sees to that for all calls but followers. Reads need no limit, because a batch reads each key once.
  */
-const KEY_FOLLOWERS_MAX = 4;
+const KEY_FOLLOWERS_MAX = { serial: 4, concurrent: 32 };
 
 const NONE: readonly never[] = [];
 
@@ -69,7 +70,9 @@ export class CallGroups<T extends Grouped> {
     );
     // An endpoint that has failed gets single calls until it has served one.
     if (size < BATCH_CALLS_MIN || endpoint.cooldownMs > 0) return NONE;
-    if (!endpoint.batching.allows(leader.call.method === "GET" ? "reads" : "writes")) return NONE;
+    const isRead = leader.call.method === "GET";
+    if (!endpoint.batching.allows(isRead ? "reads" : "writes")) return NONE;
+    const perKeyMax = KEY_FOLLOWERS_MAX[endpoint.batching.keyWritesIn(leader.call.batchable?.bucket)];
     const followers: T[] = [];
     let bytes = 0;
     while (followers.length < size - 1) {
@@ -77,19 +80,20 @@ export class CallGroups<T extends Grouped> {
       const nextBytes = next?.call.batchable?.bytes ?? 0;
       if (next === undefined || bytes + nextBytes > BATCH_BYTES_MAX) break;
       group.calls.shift();
-      if (next !== leader) {
+      if (next !== leader && !isRead) {
         const count = this.#followersByKey.get(keyOf(next)) ?? 0;
         // The call stays in the queue until it gets a request of its own.
-        if (count >= KEY_FOLLOWERS_MAX) continue;
+        if (count >= perKeyMax) continue;
         this.#followersByKey.set(keyOf(next), count + 1);
-        followers.push(next);
       }
+      if (next !== leader) followers.push(next);
       bytes += nextBytes;
     }
     return followers;
   }
 
   release(followers: readonly T[]): void {
+    if (followers[0]?.call.method === "GET") return;
     for (const follower of followers) {
       const key = keyOf(follower);
       const count = this.#followersByKey.get(key) ?? 0;

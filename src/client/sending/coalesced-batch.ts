@@ -122,11 +122,11 @@ function watchSignals(admitted: readonly BatchMember[]): Watched {
 
 /** The calls of a group agree in their timeout and trace context, and either all read or all write. */
 function batchCall(
-  { method, headers: { traceparent, tracestate }, timeoutMs }: Call<unknown>,
+  { batchable, method, headers: { traceparent, tracestate }, timeoutMs }: Call<unknown>,
   calls: readonly Call<unknown>[],
   { endpoint, signal }: { readonly endpoint: Endpoint; readonly signal: AbortSignal | undefined },
 ): Call<readonly Result[]> {
-  const operations = calls.map(({ batchable }) => batchable?.operation());
+  const { operations, indexes } = operationsOf(calls);
   const body = textBytes(JSON.stringify({ operations }));
   const reads = method === "GET";
   return {
@@ -144,14 +144,37 @@ function batchCall(
     timeoutMs,
     signal,
     interpret: (response) => {
-      const results = resultsOf(response, calls.length);
+      const results = resultsOf(response, operations.length);
       if (results === undefined) return { value: withoutResults(response, calls, endpoint) };
       endpoint.batching.observeConcurrency(response.headers.get("kv-batch-concurrency"));
-      if (reads) endpoint.batching.observeReads(calls.length, response.body.length);
+      if (reads) endpoint.batching.observeReads(operations.length, response.body.length);
+      const [sample] = results;
+      if (isJsonObject(sample) && sample["status"] === 204)
+        endpoint.batching.observeWrite(batchable?.bucket, sample["context"]);
       const date = isoOf(response.headers.get("date"));
-      return { value: calls.map((call, at) => resultOf(results[at], call, date)) };
+      return { value: calls.map((call, at) => resultOf(results[indexes[at] as number], call, date)) };
     },
   };
+}
+
+/**
+ * Reads of one key share an operation. That is linearizable, because all of them began before the request is sent. A
+ * read must never join one in flight, which may have missed a write that has been acknowledged since.
+ * @returns also the index of each call's operation
+ */
+function operationsOf(calls: readonly Call<unknown>[]): {
+  readonly operations: readonly unknown[];
+  readonly indexes: readonly number[];
+} {
+  const operations: unknown[] = [];
+  const readsByTarget = new Map<string, number>();
+  const indexes = calls.map(({ batchable, method, target }) => {
+    if (method !== "GET") return operations.push(batchable?.operation()) - 1;
+    const index = readsByTarget.get(target) ?? operations.push(batchable?.operation()) - 1;
+    readsByTarget.set(target, index);
+    return index;
+  });
+  return { operations, indexes };
 }
 
 function resultOf(item: unknown, call: Call<unknown>, date: string | undefined): Result {
