@@ -45,7 +45,7 @@ export interface ClientOptions {
   readonly connectionAgeMaxMs?: number;
   /** Sends concurrent `get`, `put` and `delete` calls together as batch requests. Default true. */
   readonly autoBatch?: boolean | undefined;
-  /** Sends a call to an endpoint that stores its key, if the endpoints are members of the cluster. Default true. */
+  /** Sends a call to the nearest endpoints that store its key, if the endpoints are cluster members. Default true. */
   readonly tokenAware?: boolean | undefined;
   /** Also uses the members that are not in `endpoints`, at the addresses that they report. Default false. */
   readonly discoverNodes?: boolean | undefined;

@@ -25,7 +25,7 @@ export function setTimeout(action: () => void, ms: number): Timeout {
   return (areTimersFake() ? setRealTimeout : globalThis.setTimeout)(action, ms);
 }
 
-export function setRealTimeout(action: () => void, ms: number): Timeout {
+function setRealTimeout(action: () => void, ms: number): Timeout {
   return real(globalThis.setTimeout, "_setTimeout")(action, ms);
 }
 

@@ -141,7 +141,8 @@ function tableOf(nodes: readonly EndpointRoutes[]): RoutingTable | undefined {
   const isSymmetric = nodes.every(({ routes }) => routes.writes.length === PARTITION_COUNT);
   if (first === undefined) return undefined;
   const partitionSegments = first.routes.partitionSegments || undefined;
-  if (isSymmetric) return { partitionSegments, reads: [], writes: [], hasProposers: false, isSymmetric };
+  if (isSymmetric)
+    return { partitionSegments, reads: [], writes: [], hasProposers: false, isSymmetric };
   const byPartition = (kind: "reads" | "writes"): readonly (readonly Endpoint[])[] => {
     const lists = Array.from({ length: PARTITION_COUNT }, (): Endpoint[] => []);
     for (const { endpoint, routes } of nodes) {

@@ -72,7 +72,8 @@ export class CallGroups<T extends Grouped> {
     if (size < BATCH_CALLS_MIN || endpoint.cooldownMs > 0) return NONE;
     const isRead = leader.call.method === "GET";
     if (!endpoint.batching.allows(isRead ? "reads" : "writes")) return NONE;
-    const perKeyMax = KEY_FOLLOWERS_MAX[endpoint.batching.keyWritesIn(leader.call.batchable?.bucket)];
+    const perKeyMax =
+      KEY_FOLLOWERS_MAX[endpoint.batching.keyWritesIn(leader.call.batchable?.bucket)];
     const followers: T[] = [];
     let bytes = 0;
     while (followers.length < size - 1) {

@@ -7,7 +7,7 @@ import type { Outage } from "./outage.ts";
 import type { Router } from "../endpoints/router.ts";
 import { SignalGroups } from "../shared-signal.ts";
 import { clearTimeout, nextTick, setImmediate, setTimeout, TIMER_MS_MAX } from "../timer.ts";
-import { HeldCalls } from "./held-calls.ts";
+import { HeldCalls, type HoldLimits } from "./held-calls.ts";
 
 /**
  * Larger requests have their own queue, so that small ones can overtake them. Only they count towards the bytes in
@@ -23,6 +23,10 @@ const SWEEP_MS_MIN = 10;
 const BUSY_CALLS = 16;
 /** With this many calls in progress per endpoint, writes that have a proposer or sequencer are batched by it. */
 const CALLS_PER_PROPOSER_MIN = 32;
+const PROPOSER_HOLD: HoldLimits = { requestsMin: 1, callsMax: 128 };
+/** With this many calls in progress, others are held too. Two batches in flight keep the nodes busy meanwhile. */
+const HOLD_CALLS_MIN = 128;
+const BATCH_HOLD: HoldLimits = { requestsMin: 2, callsMax: 32 };
 
 /** What a call needs for its next attempt. */
 export interface QueueRequest {
@@ -90,7 +94,7 @@ interface Waiting extends QueueRequest, BatchMember {
   readonly isForProposer: boolean;
   readonly since: number;
   resolve(admission: Admission<unknown>): void;
-  /** False while it is held back for its proposer. */
+  /** False while it is held back for a fuller batch. */
   isQueued: boolean;
   isOver: boolean;
 }
@@ -166,7 +170,7 @@ export class CallQueue {
   take<T>(call: Call<T>, { tried, begunAt }: QueueRequest): Promise<Admission<T>> {
     const hasBegun = begunAt !== undefined;
     if (this.#count >= this.#waitingMax && !hasBegun) {
-      // Only calls that lack capacity count, not those that wait for the end of the tick or for their proposer.
+      // Only calls that lack capacity count, not those that wait for the end of the tick or for a fuller batch.
       this.#held.releaseAll();
       this.#admit();
       if (this.#count >= this.#waitingMax) return Promise.resolve("too-many");
@@ -213,8 +217,8 @@ export class CallQueue {
     const { signal } = waiting.call;
     this.#count += 1;
     const { group, isForProposer } = waiting;
-    if (group === undefined || !isForProposer || !this.#held.hold(group, waiting))
-      this.#enqueue(waiting);
+    const mayHold = isForProposer || this.#count + this.#callsInFlight >= HOLD_CALLS_MIN;
+    if (group === undefined || !mayHold || !this.#held.hold(group, waiting)) this.#enqueue(waiting);
     if (signal !== undefined && !waiting.isOver) this.#bySignal.add(signal, waiting);
   }
 
@@ -302,7 +306,9 @@ export class CallQueue {
     endpoint.bytes.enter(load.bytes);
     this.#leave(waiting);
     for (const follower of followers) this.#leave(follower);
-    const endHold = waiting.isForProposer ? this.#held.begin(waiting.group ?? "") : undefined;
+    const { group = "", isForProposer } = waiting;
+    const hold = isForProposer ? PROPOSER_HOLD : BATCH_HOLD;
+    const endHold = isForProposer || load.calls > 1 ? this.#held.begin(group, hold) : undefined;
     const reservation: Reservation = {
       kind: "single",
       endpoint,

@@ -152,7 +152,9 @@ function batchCall(
       if (isJsonObject(sample) && sample["status"] === 204)
         endpoint.batching.observeWrite(batchable?.bucket, sample["context"]);
       const date = isoOf(response.headers.get("date"));
-      return { value: calls.map((call, at) => resultOf(results[indexes[at] as number], call, date)) };
+      return {
+        value: calls.map((call, at) => resultOf(results[indexes[at] as number], call, date)),
+      };
     },
   };
 }

@@ -1,19 +1,26 @@
-import { clearTimeout, setRealTimeout } from "../timer.ts";
+import { clearTimeout, setTimeout } from "../timer.ts";
 
 /** Calls do not wait longer than this, so a slow key or a distant node costs little. */
 const HOLD_MS_MAX = 20;
-/** Nor once they fill a batch. */
-const HELD_MAX = 128;
+
+/** A group's calls wait while it has `requestsMin` requests in flight, until there are `callsMax` of them. */
+export interface HoldLimits {
+  readonly requestsMin: number;
+  readonly callsMax: number;
+}
 
 interface Group<T> {
+  readonly limits: HoldLimits;
   requests: number;
+  /** Enough calls have been released for a batch, and others may join them until it is sent. */
+  isFilled: boolean;
   readonly held: T[];
   timer: ReturnType<typeof setTimeout> | undefined;
 }
 
 /**
- * Collects the writes for one proposer while its last batches are in flight, as Nagle's algorithm does for TCP. The
- * callers of one response write to all proposers next, so without this each batch would be a fraction of the last.
+ * Collects the calls of a group while its last batches are in flight, as Nagle's algorithm does for TCP. The callers of
+ * one response go on to read, and to write to all proposers, so without this each batch would be a fraction of the last.
  */
 export class HeldCalls<T> {
   readonly #groups = new Map<string, Group<T>>();
@@ -26,22 +33,30 @@ export class HeldCalls<T> {
   /** @returns false if the call need not wait */
   hold(name: string, call: T): boolean {
     const group = this.#groups.get(name);
-    if (group === undefined) return false;
-    if (group.held.push(call) >= HELD_MAX) this.#release(group);
-    else group.timer ??= setRealTimeout(() => this.#release(group), HOLD_MS_MAX);
+    if (group === undefined || group.isFilled || group.requests < group.limits.requestsMin)
+      return false;
+    group.isFilled = group.held.push(call) >= group.limits.callsMax;
+    if (group.isFilled) this.#release(group);
+    else group.timer ??= setTimeout(() => this.#release(group), HOLD_MS_MAX);
     return true;
   }
 
   /** Counts a request of the group. @returns the function to call when it has ended */
-  begin(name: string): () => void {
-    const group = this.#groups.get(name) ?? { requests: 0, held: [], timer: undefined };
+  begin(name: string, limits: HoldLimits): () => void {
+    const group = this.#groups.get(name) ?? {
+      limits,
+      requests: 0,
+      isFilled: false,
+      held: [],
+      timer: undefined,
+    };
     this.#groups.set(name, group);
     group.requests += 1;
+    group.isFilled = false;
     return () => {
       group.requests -= 1;
-      if (group.requests > 0) return;
-      this.#groups.delete(name);
-      this.#release(group);
+      if (group.requests === 0) this.#groups.delete(name);
+      if (group.requests < limits.requestsMin) this.#release(group);
     };
   }
 

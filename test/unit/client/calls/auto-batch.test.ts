@@ -23,6 +23,7 @@ import {
 } from "../../../support/fakes/fake-node.ts";
 import { manualClock } from "../../../support/manual-clock.ts";
 import { errorOf, recordedSleeps } from "../support.ts";
+import { VirtualEndpoints } from "../sending/virtual-endpoints.ts";
 
 const succeeds: Behaviour = ({ method }) =>
   method === "GET" ? found("v", { "content-type": "text/plain" }) : WRITTEN;
@@ -86,19 +87,39 @@ test("automatic batches have at most 16 calls at first, and for a minute after a
   expect([await largestBatch(), await largestBatch()]).toEqual([32, 16]);
 });
 
-test.for(["put", "get"] as const)(
-  "of 100 concurrent %s calls to one hot key, 5 share a batch and the rest are sent individually",
-  async (op) => {
+test.for([
+  { mode: "siblings", headers: { "kv-context": "c" }, size: 5 },
+  { mode: "lww or strong", headers: {}, size: 33 },
+])(
+  "of 100 concurrent puts to one $mode key, 5 share a batch, and $size once the mode is known",
+  async ({ headers, size }) => {
     await manualClock();
-    await using node = await FakeNode.open(withBatchSupport(succeeds));
+    const written = { ...WRITTEN, headers: { ...WRITTEN.headers, ...headers } };
+    await using node = await FakeNode.open(withBatchSupport(() => written));
     await using client = new KvClient({ endpoints: node.url });
-    const call = (): Promise<unknown> =>
-      op === "put" ? client.put("hot", "v") : client.get("hot");
-    await times(100, call);
-    await times(100, call);
-    expect(batchSizesAt(node).filter((size) => size > 1)).toEqual([5, 5]);
+    for (const bucket of ["a", "a", "b"])
+      await times(100, () => client.put("hot", "v", { bucket }));
+    expect(batchSizesAt(node).filter((each) => each > 1)).toEqual([5, size, 5]);
   },
 );
+
+test("reads of one key in a batch share an operation, and each gets its own copy of the value", async () => {
+  await manualClock();
+  await using node = await FakeNode.open(
+    withBatchSupport(({ path }) => found(path.split("/").at(-1) ?? "")),
+  );
+  await using client = new KvClient({ endpoints: node.url });
+  // The byte 97 is the key "a", whose base64 is another key.
+  const keys = ["YQ", Uint8Array.of(97), ...Array.from({ length: 10 }, () => "a"), "YQ"];
+  const results = await Promise.all(keys.map((key) => client.get(key)));
+  expect(batchSizesAt(node)).toEqual([2]);
+  expect(results.map((result) => result.text())).toEqual(
+    keys.map((key) => (key === "YQ" ? "WVE" : "YQ")),
+  );
+  expect(new Set(results.map((result) => result.kind === "value" && result.value)).size).toBe(
+    keys.length,
+  );
+});
 
 test("if a proxy times out on a batch, writes fail as unknown and reads as not-applied", async () => {
   await using node = await FakeNode.open(() => problem("gateway-timeout", { outcome: "unknown" }));
@@ -190,7 +211,7 @@ test("a busy client (16 calls in flight) also batches calls that are a process.n
   await eventually(() => expect(batchSizesAt(node)).toEqual([16]));
   const calls = [];
   for (let tick = 0; tick < 4; tick++) {
-    calls.push(client.get("k"));
+    calls.push(client.get(`k${tick}`));
     await new Promise((resolve) => process.nextTick(resolve));
   }
   await Promise.all(calls);
@@ -198,6 +219,24 @@ test("a busy client (16 calls in flight) also batches calls that are a process.n
   await expect(hanging).rejects.toThrow("cancelled");
   expect(batchSizesAt(node)).toEqual([16, 4]);
 });
+
+test.for([
+  { inFlight: 128, calls: 4, waitMs: 20 },
+  { inFlight: 128, calls: 40, waitMs: 0 },
+  { inFlight: 64, calls: 4, waitMs: 0 },
+])(
+  "with $inFlight calls in flight, $calls more wait $waitMs ms for a fuller batch",
+  async ({ inFlight, calls, waitMs }) => {
+    const net = await VirtualEndpoints.open(() => "hang");
+    const client = net.client([1], { attemptsMax: 1 });
+    const first = times(inFlight, (key) => errorOf(client.get(key)));
+    await net.pass(5);
+    net.requests = [];
+    const from = performance.now();
+    await net.run(Promise.all([first, times(calls, (key) => errorOf(client.get(key)))]));
+    expect(new Set(net.requests.map(({ at }) => Math.round(at - from)))).toEqual(new Set([waitMs]));
+  },
+);
 
 test("calls that are being collected into a batch do not count towards the queue limit waitingMax", async () => {
   await using node = await FakeNode.open(withBatchSupport(succeeds));

@@ -1,0 +1,74 @@
+// How the client chooses among replicas at different distances, on virtual time.
+import { expect, test } from "vitest";
+import { distanceOf, nearestOf } from "../../../../src/client/endpoints/distance.ts";
+import { PARTITION_COUNT } from "../../../../src/core/partition.ts";
+import { found } from "../../../support/fakes/fake-node.ts";
+import { VirtualEndpoints } from "./virtual-endpoints.ts";
+
+const PORTS = [1, 2, 3];
+const ALL_PARTITIONS = Array.from({ length: PARTITION_COUNT }, (_, at) => at);
+
+/** A client that has its routes, and has measured these round trips. */
+async function open(roundTripsMs: number[], { replicas = PORTS, direct = true } = {}) {
+  const net = await VirtualEndpoints.open(({ port, url }) => {
+    if (url.pathname !== "/v1/routing/default") return found("v");
+    const reads = replicas.includes(port) ? ALL_PARTITIONS : [];
+    const node = { node: `n${port}`, cluster: "x", members: [], direct, partitionSegments: 0 };
+    return { status: 200, body: JSON.stringify({ ...node, reads, writes: reads }) };
+  });
+  net.delayMs = ({ port }) => roundTripsMs[port - 1] ?? 0;
+  const client = net.client(PORTS, { autoBatch: false });
+  /** Makes 30 reads. @returns how many each endpoint got */
+  const spread = async (): Promise<number[]> => {
+    net.requests = [];
+    for (let call = 0; call < 30; call++) await net.run(client.get("k"));
+    const calls = net.requests.filter(({ url }) => url.pathname.startsWith("/v1/kv"));
+    return PORTS.map((port) => calls.filter((call) => call.port === port).length);
+  };
+  for (let round = 0; round < 12; round++) await spread();
+  await net.pass(2_000);
+  return { net, spread };
+}
+
+test("calls go to the nearest node, follow a change of distances, and spread evenly among equals", async () => {
+  const roundTripsMs = [1, 40, 40];
+  const { net, spread } = await open(roundTripsMs);
+  const spreadAt = async (...changedMs: number[]): Promise<number[]> => {
+    Object.assign(roundTripsMs, changedMs);
+    net.requests = [];
+    await net.pass(60_000);
+    expect(net.requests, "an idle client sends no probes").toEqual([]);
+    await spread();
+    await net.pass(2_000);
+    return spread();
+  };
+  expect(await spread()).toEqual([30, 0, 0]);
+  expect(await spreadAt(40, 40, 1)).toEqual([0, 0, 30]);
+  expect(await spreadAt(30, 40, 35)).toEqual([10, 10, 10]);
+});
+
+test("calls go to the nearest replica, and then to the next, although another node is nearer", async () => {
+  const { net, spread } = await open([1, 10, 40], { replicas: [2, 3] });
+  expect(await spread()).toEqual([0, 30, 0]);
+  net.stop(2);
+  await spread();
+  expect(await spread()).toEqual([0, 0, 30]);
+});
+
+test("proxies get even shares at any distance", async () => {
+  const { spread } = await open([1, 40, 40], { direct: false });
+  expect(await spread()).toEqual([10, 10, 10]);
+});
+
+test.for([
+  { name: "another zone", near: [0.2, 0.3, 0.3], far: [1.5, 1.6, 1.6], kept: 1 },
+  { name: "a pause of the near node", near: [1, 300, 1], far: [40, 40, 40], kept: 1 },
+  { name: "another rack", near: [0.1, 0.1, 0.1], far: [0.9, 0.9, 0.9], kept: 2 },
+  { name: "two distant regions", near: [40, 40, 40], far: [70, 70, 70], kept: 2 },
+  { name: "a pause of an equal node", near: [1, 1, 1], far: [300, 300, 1], kept: 2 },
+  { name: "a busy node", near: [1, 1, 1], far: [8, 12, 30], kept: 2 },
+  { name: "a saturated near node", near: [1, 9, 20], far: [4, 4, 4], kept: 2 },
+])("$name leaves $kept of 2 endpoints in use", ({ near, far, kept }) => {
+  const endpoints = [near, far].map((samplesMs) => ({ distance: distanceOf(samplesMs) }));
+  expect(nearestOf(endpoints)).toEqual(endpoints.slice(0, kept));
+});
