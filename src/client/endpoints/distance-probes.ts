@@ -29,7 +29,7 @@ export class DistanceProbes {
     this.#now = now;
   }
 
-  /** Starts a measurement if one is due. Call it for each request that has a choice of endpoints. */
+  /** Starts a measurement if one is due. Call it for each routed request. */
   poll(): void {
     this.#requests += 1;
     const perEndpoint = this.#requests / this.#endpoints.all.length;

@@ -3,6 +3,8 @@ import type { BucketName, Key } from "../../core/ids.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { partitionOfRecordKey, recordKey } from "../../core/record-key.ts";
 import type { ClientLimits } from "../options.ts";
+import type { HttpResponse } from "../responses/response.ts";
+import { nearestOf } from "./distance.ts";
 import { DistanceProbes } from "./distance-probes.ts";
 import type { Endpoint, EndpointSet } from "./endpoints.ts";
 import { Topology, type EndpointRoutes } from "./topology.ts";
@@ -28,6 +30,8 @@ interface RoutingTable {
 
 interface BucketState {
   table: RoutingTable | undefined;
+  /** Its latest write returned a causal context. */
+  isSiblings?: boolean;
   /** Since the last refresh. */
   requests: number;
   refreshedAt: number;
@@ -77,11 +81,22 @@ export class Router {
     if (bucket === undefined || key64 === undefined) return undefined;
     const table = this.#tableOf(bucket);
     if (table === undefined) return undefined;
-    const replicas = table.isSymmetric
-      ? this.#endpoints.all
-      : (method === "GET" ? table.reads : table.writes)[partitionIn(table, bucket, key64)];
-    if (replicas !== undefined && replicas.length > 1) this.#distances.poll();
-    return replicas;
+    this.#distances.poll();
+    if (table.isSymmetric) return this.#endpoints.all;
+    const partition = partitionIn(table, bucket, key64);
+    const replicas = table.reads[partition] ?? [];
+    if (method === "GET") return replicas;
+    const writers = table.writes[partition] ?? [];
+    if (this.#buckets.get(bucket)?.isSiblings !== true) return writers;
+    // Any replica can sequence a `siblings` write. Using only the first keeps contexts small, but is not worth a detour.
+    return nearestOf(replicas).some((each) => writers.includes(each)) ? writers : replicas;
+  }
+
+  /** Learns a bucket's mode from the response to a PUT, because the routes of `siblings` and `strong` look the same. */
+  observePut(target: string, { status, headers }: HttpResponse): void {
+    const state = this.#buckets.get(KEY_TARGET.exec(target)?.[1] ?? "");
+    if (state !== undefined && status === 204)
+      state.isSiblings = headers.get("kv-context") !== undefined;
   }
 
   /** The one endpoint that should get this write, as in a `strong` or `siblings` bucket. */

@@ -11,6 +11,7 @@ import type { Discovery } from "../endpoints/discovery.ts";
 import type { Endpoint, EndpointSet } from "../endpoints/endpoints.ts";
 import { exchange, type Exchanged, type HttpRequest } from "../endpoints/exchange.ts";
 import type { HealthChecks } from "../endpoints/health-checks.ts";
+import type { Router } from "../endpoints/router.ts";
 import type { Outage } from "./outage.ts";
 import type { RetryBudget } from "./retry-budget.ts";
 
@@ -19,6 +20,7 @@ export interface CallContext {
   readonly endpoints: EndpointSet;
   readonly cluster: ClusterChoice;
   readonly health: HealthChecks;
+  readonly router: Router;
   readonly queue: CallQueue;
   readonly budget: RetryBudget;
   readonly outage: Outage;
@@ -127,6 +129,7 @@ export async function attemptAt<T>(
     if (exchanged.kind === "responded") {
       if (noteResponse(exchanged.response, { endpoint, from }, callContext)) ended = "responded";
       call.session?.note(exchanged.response);
+      if (call.method === "PUT") callContext.router.observePut(call.target, exchanged.response);
       if (call.batchable !== undefined && call.method === "GET") {
         endpoint.batching.observeReads(1, exchanged.response.body.length);
       }

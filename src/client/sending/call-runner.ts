@@ -64,7 +64,18 @@ export class CallRunner {
       const discovery = limits.discoverNodes ? new Discovery({ endpoints, now }) : undefined;
       const health = new HealthChecks(endpoints);
       const cluster = new ClusterChoice(endpoints, limits);
-      return { limits, modules, endpoints, cluster, health, queue, budget, outage, discovery };
+      return {
+        limits,
+        modules,
+        endpoints,
+        cluster,
+        health,
+        router,
+        queue,
+        budget,
+        outage,
+        discovery,
+      };
     });
     this.#callContext = this.#contexts[0] as CallContext;
     this.#sites = sites.length > 1 ? new Sites(this.#contexts) : undefined;

@@ -2,32 +2,38 @@
 import { expect, test } from "vitest";
 import { distanceOf, nearestOf } from "../../../../src/client/endpoints/distance.ts";
 import { PARTITION_COUNT } from "../../../../src/core/partition.ts";
-import { found } from "../../../support/fakes/fake-node.ts";
+import { found, WRITTEN } from "../../../support/fakes/fake-node.ts";
 import { VirtualEndpoints } from "./virtual-endpoints.ts";
 
 const PORTS = [1, 2, 3];
 const ALL_PARTITIONS = Array.from({ length: PARTITION_COUNT }, (_, at) => at);
 
 /** A client that has its routes, and has measured these round trips. */
-async function open(roundTripsMs: number[], { replicas = PORTS, direct = true } = {}) {
+async function open(
+  roundTripsMs: number[],
+  { replicas = PORTS, writers = PORTS, direct = true } = {},
+) {
   const net = await VirtualEndpoints.open(({ port, url }) => {
     if (url.pathname !== "/v1/routing/default") return found("v");
     const reads = replicas.includes(port) ? ALL_PARTITIONS : [];
     const node = { node: `n${port}`, cluster: "x", members: [], direct, partitionSegments: 0 };
-    return { status: 200, body: JSON.stringify({ ...node, reads, writes: reads }) };
+    return {
+      status: 200,
+      body: JSON.stringify({ ...node, reads, writes: writers.includes(port) ? reads : [] }),
+    };
   });
   net.delayMs = ({ port }) => roundTripsMs[port - 1] ?? 0;
   const client = net.client(PORTS, { autoBatch: false });
-  /** Makes 30 reads. @returns how many each endpoint got */
-  const spread = async (): Promise<number[]> => {
+  /** Makes 30 calls. @returns how many each endpoint got */
+  const spread = async (send = (): Promise<unknown> => client.get("k")): Promise<number[]> => {
     net.requests = [];
-    for (let call = 0; call < 30; call++) await net.run(client.get("k"));
+    for (let call = 0; call < 30; call++) await net.run(send());
     const calls = net.requests.filter(({ url }) => url.pathname.startsWith("/v1/kv"));
     return PORTS.map((port) => calls.filter((call) => call.port === port).length);
   };
   for (let round = 0; round < 12; round++) await spread();
   await net.pass(2_000);
-  return { net, spread };
+  return { net, client, spread };
 }
 
 test("calls go to the nearest node, follow a change of distances, and spread evenly among equals", async () => {
@@ -54,6 +60,20 @@ test("calls go to the nearest replica, and then to the next, although another no
   await spread();
   expect(await spread()).toEqual([0, 0, 30]);
 });
+
+test.for([
+  { mode: "strong", thirdMs: 40, expected: [0, 0, 30] },
+  { mode: "siblings", thirdMs: 40, expected: [29, 0, 1] },
+  { mode: "siblings", thirdMs: 1, expected: [0, 0, 30] },
+])(
+  "$mode writes whose first replica is $thirdMs ms away spread as $expected",
+  async ({ mode, thirdMs, expected }) => {
+    const { net, client, spread } = await open([1, 40, thirdMs], { writers: [3] });
+    const headers = { ...WRITTEN.headers, ...(mode === "siblings" && { "kv-context": "c" }) };
+    net.serve = () => ({ ...WRITTEN, headers });
+    expect(await spread(() => client.put("k", "v"))).toEqual(expected);
+  },
+);
 
 test("proxies get even shares at any distance", async () => {
   const { spread } = await open([1, 40, 40], { direct: false });
