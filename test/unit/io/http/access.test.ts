@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { request } from "node:http";
+import { connect, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -98,6 +99,13 @@ function send(line: string, init: RequestInit = {}): Promise<Response> {
   return fetchFrom(api, path, { method, headers: AUTHORIZED, ...init });
 }
 
+async function statusOn(socket: Socket, token: string): Promise<number> {
+  socket.write(
+    `DELETE /v1/kv/app/k HTTP/1.1\r\nHost: n1\r\nAuthorization: Bearer ${token}\r\n\r\n`,
+  );
+  return Number(String(await once(socket, "data")).split(" ")[1]);
+}
+
 function audited(event: string): readonly LogFields[] {
   return telemetry.lines.map(({ fields }) => fields).filter(({ audit }) => audit === event);
 }
@@ -107,6 +115,13 @@ describe.each([
   ["gets another token", { ada: { ...ADA, tokenSha256: "0".repeat(64) } }, 401],
   ["loses access to the bucket", { ada: { ...ADA, role: "writer", buckets: ["other"] } }, 403],
 ])("when the user %s", (_, changed, status) => {
+  test("the next request on a kept-alive connection is denied", async () => {
+    const socket = connect(api.address);
+    expect(await statusOn(socket, TOKEN)).toBe(EXECUTED.status);
+    await setUsers(changed);
+    expect(await statusOn(socket, TOKEN)).toBe(status);
+  });
+
   test.each([
     "GET /v1/kv/app/k?wait",
     "GET /v1/changes/app?wait",
@@ -199,6 +214,14 @@ test.each([
     expect((await send("GET /v1/kv/app/k")).status).toBe(403);
   },
 );
+
+test("a valid token does not authenticate other tokens on its connection", async () => {
+  const socket = connect(api.address);
+  for (const other of [TOKEN.slice(0, -1), `${TOKEN.slice(0, -1)}~`, `${TOKEN}~`]) {
+    expect(await statusOn(socket, TOKEN)).toBe(EXECUTED.status);
+    expect(await statusOn(socket, other)).toBe(401);
+  }
+});
 
 test("the user field of GET /v1/nodes has only the caller's name and role", async () => {
   expect(await (await send("GET /v1/nodes")).json()).toHaveProperty("user", {

@@ -30,7 +30,7 @@ export class AuditLog {
   readonly #log: Logger;
   readonly #limiters = new Map<string, LogRateLimiter>();
   /** The last omitted line of each kind, and how many were omitted including it. */
-  readonly #omitted = new Map<string, { readonly write: WriteLine; readonly count: number }>();
+  readonly #omitted = new Map<string, { write: WriteLine; count: number }>();
   #flushTimer: NodeJS.Timeout | undefined;
 
   constructor(log: Logger) {
@@ -42,19 +42,22 @@ export class AuditLog {
     const { method } = audited.request;
     const { role, bucket } = permission;
     const changesCluster = role === "operator" && method !== "GET" && method !== "HEAD";
-    const fields = { audit: "allowed", ...fieldsOf(audited, user, permission) };
+    const fields = lazyFields(audited, user, permission);
     const write: WriteLine = (suppressed) =>
-      this.#log.info({ ...fields, suppressed }, "an operator made a request");
+      this.#log.info({ audit: "allowed", ...fields(), suppressed }, "an operator made a request");
     if (changesCluster) write(0);
     else this.#limit(`${method} ${audited.route} ${role} ${bucket} ${user.name}`, write);
   }
 
   denied(audited: AuditedRequest, error: KvError, user?: User, permission?: Permission): void {
     const { code, message: detail } = error;
-    const fields = { audit: "denied", ...fieldsOf(audited, user, permission), code, detail };
+    const fields = lazyFields(audited, user, permission);
     // The kind excludes whatever a client can choose freely, such as the bucket.
     this.#limit(`${code} ${audited.route} ${user?.name ?? ""}`, (suppressed) =>
-      this.#log.warn({ ...fields, suppressed }, "a request was denied"),
+      this.#log.warn(
+        { audit: "denied", ...fields(), code, detail, suppressed },
+        "a request was denied",
+      ),
     );
   }
 
@@ -68,36 +71,43 @@ export class AuditLog {
   }
 
   #limit(kind: string, write: WriteLine): void {
+    // Once a line is omitted, later ones of its kind wait for the flush too, which keeps their order.
+    const omitted = this.#omitted.get(kind);
+    if (omitted !== undefined) {
+      omitted.write = write;
+      omitted.count += 1;
+      return;
+    }
     let limiter = this.#limiters.get(kind);
     if (limiter === undefined) {
       if (this.#limiters.size >= KINDS_MAX) this.#limiters.clear();
       limiter = new LogRateLimiter(RATE);
       this.#limiters.set(kind, limiter);
     }
-    const count = this.#omitted.get(kind)?.count ?? 0;
-    // Once a line is omitted, later ones of its kind wait for the flush too, which keeps their order.
-    const isWithinLimit = count === 0 && limiter.take(performance.now()) !== undefined;
-    if (isWithinLimit) return write(0);
-    this.#omitted.set(kind, { write, count: count + 1 });
+    if (limiter.take(performance.now()) !== undefined) return write(0);
+    this.#omitted.set(kind, { write, count: 1 });
     this.#flushTimer ??= setTimeout(() => this.flush(), FLUSH_MS).unref();
   }
 }
 
-function fieldsOf(
+/** Most lines are omitted, so their fields are built only on demand, when the connection may be gone. */
+function lazyFields(
   { request, requestId, route }: AuditedRequest,
   user: User | undefined,
   { role, bucket, key }: Partial<Permission> = {},
-): LogFields {
-  return {
+): () => LogFields {
+  const { method, socket } = request;
+  // For a request that one of this node's workers has relayed, the socket's address is not the client's.
+  const address = RELAYED_CLIENTS.get(socket)?.address ?? socket.remoteAddress;
+  return () => ({
     user: user?.name,
-    // For a request that one of this node's workers has relayed, the socket's address is not the client's.
-    address: RELAYED_CLIENTS.get(request.socket)?.address ?? request.socket.remoteAddress,
+    address,
     requestId,
-    method: request.method,
+    method,
     route,
     requiredRole: role,
     bucket,
     // Keys may be confidential, so the log has only a hash.
     keyHash: bucket && key && keyHash(recordKey(bucket, key)),
-  };
+  });
 }

@@ -1,8 +1,8 @@
-import { createHash } from "node:crypto";
 import type { Socket } from "node:net";
 import type { ClusterSecret } from "../../../../core/access/cluster-secret.ts";
 import { userChanges } from "../../../../core/access/user-changes.ts";
 import { usersFingerprint, type User, type Users } from "../../../../core/access/users.ts";
+import { hash } from "../../../../core/encoding/native/hashes.ts";
 import { KvError } from "../../../../core/errors.ts";
 import type { Logger } from "../../../../ports/telemetry.ts";
 import { certificateNameOf } from "../../certificates.ts";
@@ -20,6 +20,11 @@ interface UserIndexModules {
   readonly log: Logger | undefined;
 }
 
+interface AcceptedToken {
+  readonly authorization: string;
+  readonly user: User;
+}
+
 export type Authenticator = Pick<UserIndex, "isCurrent" | "userOf">;
 
 /** Finds the user of a request in a set of users, which can be replaced. */
@@ -30,6 +35,8 @@ export class UserIndex {
   /** One fingerprint of the users per accepted cluster secret. There are several while the secret is rotated. */
   #fingerprints: readonly string[] = [];
   #byToken: ReadonlyMap<string, User> = new Map();
+  /** Each connection's latest valid token, which saves hashing it again. Emptied whenever the users change. */
+  #accepted = new WeakMap<Socket, AcceptedToken>();
 
   constructor(users: Users, modules: UserIndexModules) {
     this.#modules = modules;
@@ -62,7 +69,7 @@ export class UserIndex {
    */
   userOf({ headers, socket }: RequestHead): User {
     const { authorization } = headers;
-    if (authorization !== undefined) return this.#ofToken(authorization);
+    if (authorization !== undefined) return this.#ofToken(authorization, socket);
     if (hasProxyHeader(headers)) {
       // The connection's certificate is the proxy's, and says nothing about its client.
       throw new KvError("unauthenticated", "no token was sent, which a proxied request needs");
@@ -81,18 +88,22 @@ export class UserIndex {
     return this.#byName.get(user.name) === user;
   }
 
-  #ofToken(authorization: string): User {
+  #ofToken(authorization: string, socket: Socket): User {
+    const accepted = this.#accepted.get(socket);
+    if (accepted !== undefined && isSameSecret(authorization, accepted.authorization))
+      return accepted.user;
     const token = BEARER.exec(authorization)?.[1];
     if (token === undefined)
       throw new KvError("unauthenticated", "the Authorization header must be `Bearer TOKEN`");
     // The look-up need not take constant time: to guess a hash byte by byte, an attacker would need
     // tokens with chosen hashes.
-    const user = this.#byToken.get(createHash("sha256").update(token).digest("hex"));
+    const user = this.#byToken.get(hash("sha256", token, "hex"));
     if (user === undefined)
       throw new KvError(
         "unauthenticated",
         `the token belongs to no user in ${this.#modules.origin}`,
       );
+    this.#accepted.set(socket, { authorization, user });
     return user;
   }
 
@@ -117,5 +128,15 @@ export class UserIndex {
       if (user.tokenSha256 !== undefined) byToken.set(user.tokenSha256, user);
     }
     this.#byToken = byToken;
+    this.#accepted = new WeakMap();
   }
+}
+
+/** Takes constant time, because a proxy sends several clients' tokens on one connection. `timingSafeEqual` needs bytes. */
+function isSameSecret(one: string, other: string): boolean {
+  if (one.length !== other.length) return false;
+  let difference = 0;
+  for (let at = 0; at < one.length; at += 1)
+    difference |= one.charCodeAt(at) ^ other.charCodeAt(at);
+  return difference === 0;
 }
