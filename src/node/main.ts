@@ -390,8 +390,9 @@ async function openApi(
     node,
     view,
   }: { readonly clusterUsers: ClusterUsers; readonly node: ServedNode; readonly view: NodeView },
-  { certificates, dev, diagnostics, member, telemetry, traffic, users, workers }: ProcessResources,
+  resources: ProcessResources,
 ): Promise<HttpApi> {
+  const { certificates, dev, diagnostics, member, telemetry, traffic, users, workers } = resources;
   if (clusterUsers.mark !== undefined && !clusterUsers.hasSecret)
     throw new KvError(
       "secret-required",
@@ -413,6 +414,7 @@ async function openApi(
       telemetry,
       traffic,
       clusterUsers,
+      gate: resources.gate,
       users,
       member,
       workers,

@@ -68,6 +68,7 @@ const TRANSPORTS: readonly Transport[] = [
   { name: "the fast path", node: "plain", client: "plain" },
   { name: "node:http", node: "plain", client: "plain", first: get("/livez") },
   { name: "TLS", node: "tls", client: "tls" },
+  { name: "node:http with TLS", node: "tls", client: "tls", first: get("/livez") },
   { name: "TLS on a port where it is optional", node: "both", client: "tls" },
   { name: "plaintext on a port where TLS is optional", node: "both", client: "plain" },
 ];

@@ -10,13 +10,14 @@ import { CLUSTER_HEADER } from "../../../core/node-routes.ts";
 import type { NodeView } from "../../../ports/node-view.ts";
 import { certificateRejection, type Certificates } from "../certificates.ts";
 import { listen } from "../listen.ts";
+import type { AccessGate } from "./access/access-gate.ts";
 import { AuditLog } from "./access/audit-log.ts";
 import { accessRefusal } from "./response/node-report.ts";
 import { UserAccess, type UserAccessModules } from "./access/request-access.ts";
 import { ClientBytes } from "./request/client-bytes.ts";
 import { Cors } from "./access/cors.ts";
 import type { Console } from "./console/console.ts";
-import { readDirectly } from "./direct/direct-connection.ts";
+import { connectionEventOf, readDirectly } from "./direct/direct-connection.ts";
 import type { BufferedRequest } from "./direct/buffered-request.ts";
 import type { HttpResponder } from "./response/http-responder.ts";
 import { Exchange } from "./exchange.ts";
@@ -76,6 +77,8 @@ interface HttpApiModules extends Omit<RouteModules, "dates" | "requestTimeoutMax
   readonly certificates?: Certificates | undefined;
   /** The users of `--users`, which replace the cluster's. */
   readonly users?: Authenticator | undefined;
+  /** Checked several times per anonymous request, for which building `view.access` is too expensive. */
+  readonly gate?: Pick<AccessGate, "refusal"> | undefined;
   /** For the simulated test cluster: the caller listens on the address, and passes each connection to `adopt`. */
   readonly isAdopting?: boolean;
   /** Set in a worker, which gets its connections from its member, and relays some requests to it. */
@@ -87,7 +90,7 @@ interface HttpApiModules extends Omit<RouteModules, "dates" | "requestTimeoutMax
 /**
  * The client port: serves API v1 over HTTP or HTTPS, or over both with --tls-optional.
  *
- * Two parsers deliver requests: the fast path in `direct/` for simple requests without TLS, and node:http for all
+ * Two parsers deliver requests: the fast path in `direct/` for simple requests, and node:http for all
  * others. Both call `#serve`, and `#handle` shows the steps from there to the route. The rest of the class manages
  * connections: their limits, malformed input, worker processes and the drain at shutdown.
  *
@@ -138,7 +141,7 @@ export class HttpApi {
     this.#audit = new AuditLog(modules.telemetry.log);
     this.#accessModules = {
       users: modules.users ?? modules.clusterUsers,
-      refusal: () => accessRefusal(modules.view),
+      refusal: () => accessRefusal(modules.gate?.refusal()),
       audit: this.#audit,
       rates: new UserRates(modules.telemetry),
     };
@@ -447,12 +450,8 @@ export class HttpApi {
     server.on("request", serve);
     server.on("checkContinue", serve);
     server.on("checkExpectation", serve);
-    if (this.#modules.certificates === undefined) {
-      readDirectly({ ...this.#options, stuckMs: stuckMsOf(this.#options) }, { server, serve });
-      server.on("connection", (socket) => this.#trackConnection(socket));
-    } else {
-      server.on("secureConnection", (socket: Socket) => this.#trackConnection(socket));
-    }
+    readDirectly({ ...this.#options, stuckMs: stuckMsOf(this.#options) }, { server, serve });
+    server.on(connectionEventOf(server), (socket: Socket) => this.#trackConnection(socket));
     // Otherwise node:http drops the responses in progress when a client half-closes. It has no option for this.
     Object.assign(server, { httpAllowHalfOpen: true });
     server.on("connect", (_, socket) => {

@@ -9,7 +9,7 @@ import { WRITE_METHODS } from "../../../../core/key-operations.ts";
 // reads in the same way, and leaves everything else to node:http.
 
 /** A header block in the strict syntax that all HTTP servers parse identically. */
-const STRICT_HEADERS = /^(?:[A-Za-z0-9-]+: [\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?\r\n)+\r\n$/;
+const STRICT_HEADERS = /^(?:[A-Za-z0-9-]+: [\x21-\x7e][\x20-\x7e]*\r\n)+\r\n$/;
 /** Headers that affect message framing or connection handling, and are therefore left to node:http. */
 const FOR_NODE_HTTP = new Set([
   "expect",
@@ -140,7 +140,8 @@ function parseHeaders(text: string): ParsedHeaders | undefined {
   for (let at = 0, end: number; (end = text.indexOf("\r", at)) > at; at = end + 2) {
     const colon = text.indexOf(":", at);
     const name = text.slice(at, colon);
-    const value = text.slice(colon + 2, end);
+    // nginx leaves a trailing space where a header ends with an empty variable, as `Quorate-Proxy` does.
+    const value = text.slice(colon + 2, end).trimEnd();
     const lowerName = name.toLowerCase();
     // node:http knows which headers may be repeated, and how to join their values.
     if (headers[lowerName] !== undefined || FOR_NODE_HTTP.has(lowerName)) return undefined;

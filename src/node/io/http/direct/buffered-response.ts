@@ -1,4 +1,5 @@
 import type { Socket } from "node:net";
+import { TLSSocket } from "node:tls";
 import type { HttpResponder } from "../response/http-responder.ts";
 import type { ResponseHeads } from "./response-heads.ts";
 
@@ -64,6 +65,8 @@ export class BufferedResponse implements HttpResponder {
     // The connection is closed, or closing.
     if (!socket.writable) return;
     if (body === undefined) {
+      // A TLS write never completes synchronously.
+      if (socket instanceof TLSSocket) return void socket.write(text, "latin1", () => this.#sent());
       socket.write(text, "latin1");
       // Usually the write completes synchronously.
       if (socket.writableLength === 0) this.#sent();

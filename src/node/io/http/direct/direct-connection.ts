@@ -1,5 +1,6 @@
 import type { Server } from "node:http";
 import type { Socket } from "node:net";
+import { Server as TlsServer } from "node:tls";
 import { concatBytes } from "../../../../core/encoding/bytes.ts";
 import { ResponseHeads } from "./response-heads.ts";
 import { BufferedResponse } from "./buffered-response.ts";
@@ -39,24 +40,32 @@ const IDLE_GRACE_MS = 1_000;
  * to node:http, which can reject it based on the headers alone.
  */
 const BODY_MS_MAX = 50;
+/** Each TLS record arrives as a chunk of its own, and Go starts a connection with records of about 1 KiB. */
+const REQUEST_CHUNKS_MAX = 8;
 
 const CR = 0x0d;
 const LF = 0x0a;
 
 /**
  * Installs a fast path that parses complete, simple key requests without node:http, in less than half the time. The
- * first input of any other kind hands the connection over to node:http permanently. The server must have no
- * `connection` listener other than node:http's own.
+ * first input of any other kind hands the connection over to node:http permanently.
  */
 export function readDirectly(opts: DirectOptions, { server, serve }: DirectModules): void {
-  const [listener] = server.listeners("connection");
+  const event = connectionEventOf(server);
+  // The server's constructor has added the first listener.
+  const [listener] = server.listeners(event) as ((socket: Socket) => void)[];
   if (listener === undefined) throw new Error("expected node:http to have a connection listener");
-  server.removeAllListeners("connection");
-  const toNodeHttp = (socket: Socket): void => void listener.call(server, socket);
+  server.off(event, listener);
+  const toNodeHttp = (socket: Socket): void => listener.call(server, socket);
   const heads = new ResponseHeads();
-  server.on("connection", (socket) => {
+  server.on(event, (socket: Socket) => {
     new DirectConnection(opts, { heads, server, serve, socket, toNodeHttp }).open();
   });
+}
+
+/** The event for a connection that is ready for HTTP. */
+export function connectionEventOf(server: Server): string {
+  return server instanceof TlsServer ? "secureConnection" : "connection";
 }
 
 /** One connection on the fast path. It serves one request at a time, and enforces the same timeouts as node:http. */
@@ -68,11 +77,14 @@ class DirectConnection {
   readonly #listeners = {
     data: (bytes: Uint8Array): void => this.#onData(bytes),
     end: (): void => this.#onEnd(),
+    // A TLS socket stays open after a corrupt record or too many renegotiations.
+    error: (): void => void this.#modules.socket.destroy(),
     timeout: (): void => this.#onTimeout(),
   };
   #state: ConnectionState = "new";
   /** Only while `new` or `idle`: a request whose body is still incomplete. */
   #partial: Uint8Array | undefined;
+  #partialChunks = 0;
   /** The socket's current inactivity timeout. */
   #timeoutMs = 0;
   /** The total inactivity up to the last timeout event. */
@@ -96,8 +108,7 @@ class DirectConnection {
     const { socket } = this.#modules;
     this.#setTimeout(this.#opts.clientHeadersTimeoutMs);
     for (const [event, listener] of Object.entries(this.#listeners)) socket.on(event, listener);
-    // The socket closes itself after an error, but an error without a listener would crash the process. The listener
-    // stays after a handover.
+    // An error without a listener would crash the process, so this one is never removed.
     socket.on("error", () => {});
   }
 
@@ -123,8 +134,8 @@ class DirectConnection {
     const all = partial === undefined ? this.#skipEmptyLines(bytes) : concatBytes([partial, bytes]);
     if (all.length === 0) return;
     const request = this.#reader.read(all);
-    // Wait for one more chunk only. A body that comes in more pieces is left to node:http.
-    if (request === "incomplete" && partial === undefined) {
+    this.#partialChunks = partial === undefined ? 1 : this.#partialChunks + 1;
+    if (request === "incomplete" && this.#partialChunks < REQUEST_CHUNKS_MAX) {
       this.#partial = all;
       this.#setTimeout(BODY_MS_MAX);
       return;

@@ -19,7 +19,7 @@ const OUT_OF_SERVICE: ReadonlyMap<NodeView["state"], string> = new Map([
  * node. Cluster-wide problems, such as too few replicas or full disks, must not take every node out of service.
  */
 export function notReadyReason(view: NodeView): KvError | undefined {
-  const refusal = accessRefusal(view);
+  const refusal = accessRefusal(view.access.refusal);
   if (refusal !== undefined) return refusal;
   const why = OUT_OF_SERVICE.get(view.state);
   if (why !== undefined) {
@@ -35,7 +35,7 @@ export function notReadyReason(view: NodeView): KvError | undefined {
 }
 
 /** See `AccessGate`. It is not a 401, so that clients and proxies try another node. */
-export function accessRefusal({ access: { refusal } }: NodeView): KvError | undefined {
+export function accessRefusal(refusal: string | undefined): KvError | undefined {
   if (refusal === undefined) return undefined;
   return new KvError("starting-or-draining", refusal, { reason: "unprotected" });
 }

@@ -45,6 +45,16 @@ test("the HTTP fast path parses a request from Java's HttpClient, ignoring its H
   expect(parse(`${PUT}${HOST}Content-Length: 1\r\n${offer}\r\nv`)?.method).toBe("PUT");
 });
 
+test.each([
+  ["fetch", ["connection: keep-alive", "accept-language: *", "sec-fetch-mode: cors"]],
+  ["Python", ["Accept-Encoding: gzip, deflate", "Accept: */*", "Connection: keep-alive"]],
+  ["Go", ["User-Agent: Go-http-client/1.1", 'Idempotency-Key: "a b"', "Accept-Encoding: gzip"]],
+  ["nginx", ["Quorate-Proxy: http ", "KV-Write-Id: proxy.1", "X-Forwarded-For: ::1, 10.0.0.1"]],
+])("the HTTP fast path parses the headers of %s", (_, lines) => {
+  const request = parse(`${GET}${lines.join("\r\n")}\r\n\r\n`);
+  expect(request?.rawHeaders).toEqual(lines.flatMap((line) => line.trimEnd().split(": ")));
+});
+
 test("the HTTP fast path reuses the previous request's parsed headers only if they are identical", () => {
   const reader = new RequestReader(new Socket());
   const headersOf = (more: string) => {

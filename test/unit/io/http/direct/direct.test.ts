@@ -1,7 +1,7 @@
 // A differential test of the HTTP fast path (the "direct" path) against node:http.
 // The fast path parses simple key requests itself, and hands the connection to node:http for anything else.
 import { once } from "node:events";
-import { connect, type Socket } from "node:net";
+import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -11,6 +11,7 @@ import { parseActorId, parseWriteId } from "../../../../../src/core/ids.ts";
 import type { Content } from "../../../../../src/core/version/version.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import { startApi } from "../api.ts";
+import { TCP, TRANSPORTS, type Transport } from "./transports.ts";
 
 const HOST = "Host: n1\r\n";
 const CLOSING_REQUEST = `GET /livez HTTP/1.1\r\n${HOST}Connection: close\r\n\r\n`;
@@ -18,9 +19,10 @@ const quorum = { needed: 2, acked: 2, epoch: 1 };
 const LARGE = "x".repeat(100_000);
 
 /** Opens a node backed by an in-memory map. */
-function openStore(): Promise<HttpApi> {
+function openStore({ modules }: Transport): Promise<HttpApi> {
   const stored = new Map<string, Content>();
   return startApi({
+    ...modules,
     operations: {
       write: async ({ key, content, writeId = parseWriteId("w") }) => {
         if (content === undefined) stored.delete(latin1Text(key));
@@ -42,10 +44,9 @@ function openStore(): Promise<HttpApi> {
   });
 }
 
-async function dial({ address }: HttpApi): Promise<Socket> {
-  const socket = connect({ port: address.port, host: address.host, noDelay: true });
+async function dial({ address }: HttpApi, transport: Transport): Promise<Socket> {
+  const { socket } = await transport.dial(address.port);
   socket.on("error", () => {});
-  await once(socket, "connect");
   return socket;
 }
 
@@ -79,8 +80,8 @@ async function responsesTo(sent: readonly Sent[], socket: Socket): Promise<strin
 }
 
 /** Connects and sends a non-key request, which hands the connection over to node:http. */
-async function dialNodeHttp(node: HttpApi): Promise<Socket> {
-  const socket = await dial(node);
+async function dialNodeHttp(node: HttpApi, transport: Transport): Promise<Socket> {
+  const socket = await dial(node, transport);
   socket.write(`GET /livez HTTP/1.1\r\n${HOST}\r\n`);
   await once(socket, "data");
   return socket;
@@ -144,6 +145,8 @@ const headerLine = oneOf(
   "Content-Type:text/plain",
   "Content-Type: t\xfcxt",
   "Content-Type:",
+  "Content-Type: text/plain  ",
+  "Connection: close ",
   "Content-Encoding: gzip",
   "If-None-Match: *",
   'If-None-Match: "x"',
@@ -233,23 +236,33 @@ const AFTER_UPGRADE: Sent[] = [
   `get /livez HTTP/1.1\r\n${HOST}\r\n`,
 ].map((bytes) => ({ bytes, splitAt: undefined }));
 
-test("the HTTP fast path responds to random requests with the same bytes as node:http", async () => {
-  await fc.assert(
-    fc.asyncProperty(sequence, async (sent) => {
-      const responses: string[] = [];
-      for (const isDirect of [true, false]) {
-        const node = await openStore();
-        // Both nodes serve the same number of requests, so that their request ids match.
-        const viaNodeHttp = await dialNodeHttp(node);
-        responses.push(await responsesTo(sent, isDirect ? await dial(node) : viaNodeHttp));
-        viaNodeHttp.destroy();
-        await node.drain();
-      }
-      expect(responses[0]).toBe(responses[1]);
-      // Every request is sent in full, so a 408 means that the node ignored one.
-      expect(responses[0]).not.toContain("HTTP/1.1 408");
-    }),
-    // Shrinking is off, so that an input that hangs is printed before the test times out.
-    { numRuns: 150, examples: [[AFTER_UPGRADE]], timeout: 15_000, endOnFailure: true },
-  );
-});
+test.each(TRANSPORTS)(
+  "over $name, the HTTP fast path responds to random requests with the same bytes as node:http",
+  async (transport) => {
+    await fc.assert(
+      fc.asyncProperty(sequence, async (sent) => {
+        const responses: string[] = [];
+        for (const isDirect of [true, false]) {
+          const node = await openStore(transport);
+          // Both nodes serve the same number of requests, so that their request ids match.
+          const viaNodeHttp = await dialNodeHttp(node, transport);
+          responses.push(
+            await responsesTo(sent, isDirect ? await dial(node, transport) : viaNodeHttp),
+          );
+          viaNodeHttp.destroy();
+          await node.drain();
+        }
+        expect(responses[0]).toBe(responses[1]);
+        // Every request is sent in full, so a 408 means that the node ignored one.
+        expect(responses[0]).not.toContain("HTTP/1.1 408");
+      }),
+      // Shrinking is off, so that an input that hangs is printed before the test times out.
+      {
+        numRuns: transport === TCP ? 150 : 40,
+        examples: [[AFTER_UPGRADE]],
+        timeout: 15_000,
+        endOnFailure: true,
+      },
+    );
+  },
+);
