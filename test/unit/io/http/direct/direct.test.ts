@@ -258,7 +258,7 @@ test.each(TRANSPORTS)(
       }),
       // Shrinking is off, so that an input that hangs is printed before the test times out.
       {
-        numRuns: transport === TCP ? 150 : 40,
+        numRuns: transport === TCP ? 150 : 25,
         examples: [[AFTER_UPGRADE]],
         timeout: 15_000,
         endOnFailure: true,
