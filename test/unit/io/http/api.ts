@@ -194,6 +194,7 @@ export function startApi(overrides: {
         processView({ host: "127.0.0.1", port: 7080 }, undefined, {
           memoryBytes: process.memoryUsage.rss(),
         }),
+      gate: { refusal: () => overrides.view?.access?.refusal },
       users: overrides.users,
       certificates: overrides.certificates,
       console: overrides.console,
