@@ -50,7 +50,7 @@ type Rounds<I extends BatchItem> = (
 /**
  * Runs the items of one admitted batch concurrently. Items with the same bucket and quorum form a group (`plan.ts`),
  * which sends one message per node and phase. A group handles only the common case: a key that needs more, such as a
- * read repair, leaves it and runs as a single operation with the batch's remaining time.
+ * large value, leaves it and runs as a single operation with the batch's remaining time.
  *
  * A failed item yields an error result and does not affect the others. See docs/design/013-batches.md.
  */

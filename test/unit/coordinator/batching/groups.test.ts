@@ -128,7 +128,7 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
     expect(await runBatch(cluster, GETS)).toEqual(VALUES);
   });
 
-  test("falls back to individual reads only for a stale key and a large value", async () => {
+  test("repairs a stale key, and falls back to an individual read only for a large value", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const large = "x".repeat(20_000);
@@ -143,10 +143,29 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
       large,
       ...VALUES,
     ]);
-    expect(itemsByPath(n1)).toEqual([64, 2, 0]);
+    expect(itemsByPath(n1)).toEqual([65, 1, 0]);
     expect(n1.telemetry.count("requests", "read", "lww", "ok")).toBe(66);
     expect(cluster.valuesOnDisk("stale")).toEqual(["new", "new", "new"]);
   });
+
+  test.each(["lww", "siblings", "strong"] as const)(
+    "reads 64 %s keys whose replicas disagree with one more message",
+    async (mode) => {
+      const cluster = await VirtualCluster.open({ bucket: { mode } });
+      const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+      cluster.cut([n1], [n2, n3]);
+      expect(await runBatch(cluster, PUTS, { node: n2 })).toEqual(WRITE_IDS);
+      cluster.heal([n1], [n2, n3]);
+      await cluster.untilConnected();
+      await cluster.time.advance(500);
+      expect(await runBatch(cluster, GETS)).toEqual(VALUES);
+      expect(sentKinds(cluster).filter((kind) => kind !== "write")).toEqual([
+        "digest-many",
+        "read-many",
+      ]);
+      expect(itemsByPath(n1)).toEqual([64, 0, 0]);
+    },
+  );
 
   test("fails only the key with a corrupt record while one other replica is unresponsive", async () => {
     const cluster = await VirtualCluster.open({ options: { recordCacheBytes: 0 } });
