@@ -1,3 +1,4 @@
+import { KvError } from "../../../../src/core/errors.ts";
 import { equalBytes } from "../../../../src/core/encoding/bytes.ts";
 import type { RequestedChange } from "../../../../src/test-bench/checker/config-history.ts";
 import { Evidence } from "../../../../src/test-bench/checker/evidence.ts";
@@ -150,8 +151,15 @@ export class Transactions implements Clients {
       const { bucket, key } = targetOf({ key: name });
       const address = recordKey(bucket, key);
       // A separated value's key is one byte longer.
-      const isRotten = bitRot.some((rot) => equalBytes(rot.key.subarray(-address.length), address));
-      if (bucket === DEFAULT_BUCKET || !isRotten) continue;
+      const rot = bitRot.find((it) => equalBytes(it.key.subarray(-address.length), address));
+      if (bucket === DEFAULT_BUCKET || rot === undefined) continue;
+      // Another coordinator may ask this replica only for a digest, which does not read a separated value.
+      await this.#world.now.members
+        .find(({ id }) => id === rot.member)
+        ?.operations?.read({ bucket, key, r: undefined, timeoutMs: undefined })
+        .catch((error: unknown) => {
+          if (!(error instanceof KvError)) throw error;
+        });
       const until = time.now() + REPAIR_MS_MAX;
       while (time.now() < until && !(await this.finish(caller, name)))
         await this.#world.pause(POLL_MS);
