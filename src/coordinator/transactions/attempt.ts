@@ -117,7 +117,7 @@ export class Attempt {
    * @throws KvError if a key is unavailable, or stays locked for too long
    */
   async run(whileLocked?: () => Promise<void>): Promise<AttemptEnd> {
-    const { buggify, clock } = this.#modules;
+    const { admission, buggify, clock } = this.#modules;
     try {
       const end = await this.#lockAll();
       if (end !== undefined) return end;
@@ -129,7 +129,8 @@ export class Attempt {
       return await this.#commit();
     } finally {
       if (!this.mayHaveCommitted) await this.#release([...this.#possiblyLocked]);
-      if (this.#preparing !== undefined) await this.#preparing;
+      const preparing = this.#preparing;
+      if (preparing !== undefined) await admission.runInBackground(() => preparing);
     }
   }
 

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import { needsPreviousReleases } from "../../../support/previous-release/release.ts";
 import { valueOf, type VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { check, inLockOrder, openDistant } from "./load.ts";
+import { check, inLockOrder, openDistant, ROUND_TRIP_MS, timeOf } from "./load.ts";
 import { add, lockedKeys, openStrong, put, readAll, transact } from "./support.ts";
 
 /** A primary that n1 proposes, and a secondary that n2 proposes. */
@@ -55,6 +55,16 @@ test("a ballot that was left unused does not overwrite what another proposer has
   await cluster.untilConnected();
   await cluster.run(transact(n2, [add(secondary, 1)]));
   expect(valueOf(await cluster.run(n3.get(secondary)))).toBe("11");
+});
+
+test("a transaction that fails at its primary does not wait for a silent secondary", async () => {
+  const cluster = await openDistant();
+  const n1 = cluster.node(1);
+  const [primary, secondary] = keysOf(cluster);
+  cluster.silence([cluster.node(2)]);
+  const failing = [{ ...put(primary, "1"), ...check(primary) }, put(secondary, "1")];
+  const failure = expect(transact(n1, failing)).rejects.toMatchObject({ code: "condition-unmet" });
+  expect(await timeOf(cluster, failure)).toBeLessThan(5 * ROUND_TRIP_MS);
 });
 
 test("a key that has a value, but no cached ballot, is prepared once and keeps it", async () => {
