@@ -25,7 +25,8 @@ export function setTimeout(action: () => void, ms: number): Timeout {
   return (areTimersFake() ? setRealTimeout : globalThis.setTimeout)(action, ms);
 }
 
-function setRealTimeout(action: () => void, ms: number): Timeout {
+/** For a delay on the path of a successful call, which no test would know to advance. */
+export function setRealTimeout(action: () => void, ms: number): Timeout {
   return real(globalThis.setTimeout, "_setTimeout")(action, ms);
 }
 

@@ -1,4 +1,4 @@
-import { clearTimeout, setTimeout } from "../timer.ts";
+import { clearTimeout, setRealTimeout } from "../timer.ts";
 
 /** Calls do not wait longer than this, so a slow key or a distant node costs little. */
 const HOLD_MS_MAX = 20;
@@ -37,7 +37,7 @@ export class HeldCalls<T> {
       return false;
     group.isFilled = group.held.push(call) >= group.limits.callsMax;
     if (group.isFilled) this.#release(group);
-    else group.timer ??= setTimeout(() => this.#release(group), HOLD_MS_MAX);
+    else group.timer ??= setRealTimeout(() => this.#release(group), HOLD_MS_MAX);
     return true;
   }
 

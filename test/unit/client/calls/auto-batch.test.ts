@@ -238,6 +238,24 @@ test.for([
   },
 );
 
+test("calls that wait for a fuller batch are sent although the application has frozen setTimeout", async () => {
+  await manualClock();
+  const gate = new EventEmitter();
+  let arrived = 0;
+  await using node = await FakeNode.open(async (request) => {
+    arrived += splitBatch(request).length;
+    if (arrived === 128) gate.emit("busy");
+    if (arrived <= 128) await once(gate, "open");
+    return withBatchSupport(succeeds)(request);
+  });
+  await using client = new KvClient({ endpoints: node.url });
+  const first = times(128, (key) => client.get(key));
+  await once(gate, "busy");
+  expect((await client.get("k")).text()).toBe("v");
+  gate.emit("open");
+  await first;
+});
+
 test("calls that are being collected into a batch do not count towards the queue limit waitingMax", async () => {
   await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url, connectionsMax: 8, waitingMax: 4 });

@@ -40,6 +40,9 @@ export class VirtualEndpoints {
     // A lease also ages by the wall clock, which must not run on while the machine stalls.
     const epoch = Date.now() - performance.now();
     vi.spyOn(Date, "now").mockImplementation(() => Math.floor(epoch + performance.now()));
+    // With no real sockets, even the timers for which the client bypasses a fake clock must be virtual.
+    const { clock } = setTimeout as unknown as { clock: Record<"_setTimeout", typeof setTimeout> };
+    vi.spyOn(clock, "_setTimeout").mockImplementation(setTimeout);
     const endpoints = new VirtualEndpoints(serve);
     const connect = ({ port }: { port: string }): MemorySocket => endpoints.#connect(Number(port));
     vi.spyOn(net, "connect").mockImplementation(connect as unknown as typeof net.connect);
