@@ -89,7 +89,8 @@ export class Router {
     const writers = table.writes[partition] ?? [];
     if (this.#buckets.get(bucket)?.isSiblings !== true) return writers;
     // Any replica can sequence a `siblings` write. Using only the first keeps contexts small, but is not worth a detour.
-    return nearestOf(replicas).some((each) => writers.includes(each)) ? writers : replicas;
+    const nearest = nearestOf(replicas.filter(({ ejected }) => ejected === undefined));
+    return nearest.some((each) => writers.includes(each)) ? writers : replicas;
   }
 
   /** Learns a bucket's mode from the response to a PUT, because the routes of `siblings` and `strong` look the same. */

@@ -6,6 +6,7 @@ import { found, WRITTEN } from "../../../support/fakes/fake-node.ts";
 import { VirtualEndpoints } from "./virtual-endpoints.ts";
 
 const PORTS = [1, 2, 3];
+const SIBLING_WRITTEN = { ...WRITTEN, headers: { ...WRITTEN.headers, "kv-context": "c" } };
 const ALL_PARTITIONS = Array.from({ length: PARTITION_COUNT }, (_, at) => at);
 
 /** A client that has its routes, and has measured these round trips. */
@@ -69,11 +70,18 @@ test.for([
   "$mode writes whose first replica is $thirdMs ms away spread as $expected",
   async ({ mode, thirdMs, expected }) => {
     const { net, client, spread } = await open([1, 40, thirdMs], { writers: [3] });
-    const headers = { ...WRITTEN.headers, ...(mode === "siblings" && { "kv-context": "c" }) };
-    net.serve = () => ({ ...WRITTEN, headers });
+    net.serve = () => (mode === "siblings" ? SIBLING_WRITTEN : WRITTEN);
     expect(await spread(() => client.put("k", "v"))).toEqual(expected);
   },
 );
+
+test("siblings writes return to their first replica while the nearer one is down", async () => {
+  const { net, client, spread } = await open([1, 40, 40], { writers: [3] });
+  net.stop(1);
+  await spread();
+  net.serve = () => SIBLING_WRITTEN;
+  expect(await spread(() => client.put("k", "v"))).toEqual([0, 0, 30]);
+});
 
 test("proxies get even shares at any distance", async () => {
   const { spread } = await open([1, 40, 40], { direct: false });
