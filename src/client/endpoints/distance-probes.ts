@@ -57,7 +57,7 @@ export class DistanceProbes {
       await new Promise<void>((resolve) => void setTimeout(resolve, waitMs).unref());
       if (endpoint.ejected !== undefined || this.#endpoints.isClosed) return;
       const from = this.#now();
-      const response = await probe(endpoint.probePool, "/livez", headers);
+      const response = await probe(endpoint.distancePool, "/livez", headers);
       if (response?.status !== 200) return;
       samplesMs.push(this.#now() - from);
     }

@@ -42,6 +42,8 @@ interface Pools {
   priorityPool: Pool;
   /** For health checks, which must not keep the process alive. */
   probePool: Pool;
+  /** Idle between measurements even in a busy client, so its loss says nothing about other connections. */
+  distancePool: Pool;
   /** When these pools were created. */
   connectedAt: number;
 }
@@ -365,10 +367,13 @@ export class EndpointSet {
   #openPools(url: string): Pools {
     const { token: _, ...tls } = this.#credentials;
     const { responseBytesMax } = this.#limits;
-    const poolOf = (connectionsMax: number, { isBackground = false } = {}): Pool => {
+    const poolOf = (
+      connectionsMax: number,
+      { isBackground = false, onBroken = this.#closeUntrusted } = {},
+    ): Pool => {
       const pool = new Pool(
         { url, tls, responseBytesMax, connectionsMax, isBackground },
-        { lookups: this.#lookups, onBroken: this.#closeUntrusted },
+        { lookups: this.#lookups, onBroken },
       );
       this.#pools.add(pool);
       return pool;
@@ -380,13 +385,15 @@ export class EndpointSet {
       waiterPool: poolOf(watchesMax),
       priorityPool: poolOf(PRIORITY_CONNECTIONS_MAX),
       probePool: poolOf(PROBE_CONNECTIONS_MAX, { isBackground: true }),
+      distancePool: poolOf(1, { isBackground: true, onBroken: () => {} }),
       connectedAt: this.#now(),
     };
   }
 }
 
-function poolsOf({ pool, watchPool, waiterPool, priorityPool, probePool }: Pools): readonly Pool[] {
-  return [pool, watchPool, waiterPool, priorityPool, probePool];
+function poolsOf(pools: Pools): readonly Pool[] {
+  const { pool, watchPool, waiterPool, priorityPool, probePool, distancePool } = pools;
+  return [pool, watchPool, waiterPool, priorityPool, probePool, distancePool];
 }
 
 /** The token is sent in a header, which takes only some characters. */

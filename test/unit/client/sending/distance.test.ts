@@ -83,6 +83,17 @@ test("siblings writes return to their first replica while the nearer one is down
   expect(await spread(() => client.put("k", "v"))).toEqual([0, 0, 30]);
 });
 
+test("a reset distance probe closes only its own connection", async () => {
+  const { net, spread } = await open([1, 1, 1]);
+  await net.pass(60_000);
+  await spread();
+  await net.pass(300);
+  const before = net.openConnections;
+  net.serve = ({ port }) => (port === 3 ? "reset" : found("v"));
+  await net.pass(200);
+  expect(net.openConnections).toBe(before - 1);
+});
+
 test("proxies get even shares at any distance", async () => {
   const { spread } = await open([1, 40, 40], { direct: false });
   expect(await spread()).toEqual([10, 10, 10]);
