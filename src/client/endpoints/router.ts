@@ -3,7 +3,6 @@ import type { BucketName, Key } from "../../core/ids.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { partitionOfRecordKey, recordKey } from "../../core/record-key.ts";
 import type { ClientLimits } from "../options.ts";
-import type { HttpResponse } from "../responses/response.ts";
 import { nearestOf } from "./distance.ts";
 import { DistanceProbes } from "./distance-probes.ts";
 import type { Endpoint, EndpointSet } from "./endpoints.ts";
@@ -93,11 +92,10 @@ export class Router {
     return nearest.some((each) => writers.includes(each)) ? writers : replicas;
   }
 
-  /** Learns a bucket's mode from the response to a PUT, because the routes of `siblings` and `strong` look the same. */
-  observePut(target: string, { status, headers }: HttpResponse): void {
+  /** Learns a bucket's mode from a successful PUT's context, because the routes of `siblings` and `strong` look the same. */
+  observePut(target: string, context: unknown): void {
     const state = this.#buckets.get(KEY_TARGET.exec(target)?.[1] ?? "");
-    if (state !== undefined && status === 204)
-      state.isSiblings = headers.get("kv-context") !== undefined;
+    if (state !== undefined) state.isSiblings = context !== undefined;
   }
 
   /** The one endpoint that should get this write, as in a `strong` or `siblings` bucket. */

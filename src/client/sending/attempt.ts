@@ -129,7 +129,8 @@ export async function attemptAt<T>(
     if (exchanged.kind === "responded") {
       if (noteResponse(exchanged.response, { endpoint, from }, callContext)) ended = "responded";
       call.session?.note(exchanged.response);
-      if (call.method === "PUT") callContext.router.observePut(call.target, exchanged.response);
+      if (call.method === "PUT" && exchanged.response.status === 204)
+        callContext.router.observePut(call.target, exchanged.response.headers.get("kv-context"));
       if (call.batchable !== undefined && call.method === "GET") {
         endpoint.batching.observeReads(1, exchanged.response.body.length);
       }

@@ -21,6 +21,7 @@ import {
 import { attemptSignal, type Call } from "./call.ts";
 import type { BatchMember, BatchReservation, CoalescedAttempt, Reservation } from "./call-queue.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";
+import type { Router } from "../endpoints/router.ts";
 import type { Retries } from "./retries.ts";
 
 /** How long an endpoint gets only single requests, after it has rejected a batch or failed on one in a foreign way. */
@@ -73,7 +74,7 @@ async function send(
   const canFailOver = (): boolean => retries.canFailOver(calls);
   const plan = { timeoutMs: Math.min(remainingMs, limitMs), nth: 1, canFailOver, errorsIn };
   try {
-    const batch = batchCall(first, calls, { endpoint, signal });
+    const batch = batchCall(first, calls, { endpoint, router: callContext.router, signal });
     const outcome = await attemptAt(reservation, batch, plan, callContext);
     for (const [at, member] of members.entries()) {
       const result = "value" in outcome ? outcome.value[at] : withoutResponse(outcome, first);
@@ -120,11 +121,17 @@ function watchSignals(admitted: readonly BatchMember[]): Watched {
   return { members, signal: abandoned.signal, release };
 }
 
+interface BatchContext {
+  readonly endpoint: Endpoint;
+  readonly router: Router;
+  readonly signal: AbortSignal | undefined;
+}
+
 /** The calls of a group agree in their timeout and trace context, and either all read or all write. */
 function batchCall(
-  { batchable, method, headers: { traceparent, tracestate }, timeoutMs }: Call<unknown>,
+  { batchable, method, target, headers: { traceparent, tracestate }, timeoutMs }: Call<unknown>,
   calls: readonly Call<unknown>[],
-  { endpoint, signal }: { readonly endpoint: Endpoint; readonly signal: AbortSignal | undefined },
+  { endpoint, router, signal }: BatchContext,
 ): Call<readonly Result[]> {
   const { operations, indexes } = operationsOf(calls);
   const body = textBytes(JSON.stringify({ operations }));
@@ -149,8 +156,10 @@ function batchCall(
       endpoint.batching.observeConcurrency(response.headers.get("kv-batch-concurrency"));
       if (reads) endpoint.batching.observeReads(operations.length, response.body.length);
       const [sample] = results;
-      if (isJsonObject(sample) && sample["status"] === 204)
+      if (isJsonObject(sample) && sample["status"] === 204) {
         endpoint.batching.observeWrite(batchable?.bucket, sample["context"]);
+        if (method === "PUT") router.observePut(target, sample["context"]);
+      }
       const date = isoOf(response.headers.get("date"));
       return {
         value: calls.map((call, at) => resultOf(results[indexes[at] as number], call, date)),

@@ -12,7 +12,7 @@ const ALL_PARTITIONS = Array.from({ length: PARTITION_COUNT }, (_, at) => at);
 /** A client that has its routes, and has measured these round trips. */
 async function open(
   roundTripsMs: number[],
-  { replicas = PORTS, writers = PORTS, direct = true } = {},
+  { replicas = PORTS, writers = PORTS, direct = true, autoBatch = false } = {},
 ) {
   const net = await VirtualEndpoints.open(({ port, url }) => {
     if (url.pathname !== "/v1/routing/default") return found("v");
@@ -24,7 +24,7 @@ async function open(
     };
   });
   net.delayMs = ({ port }) => roundTripsMs[port - 1] ?? 0;
-  const client = net.client(PORTS, { autoBatch: false });
+  const client = net.client(PORTS, { autoBatch });
   /** Makes 30 calls. @returns how many each endpoint got */
   const spread = async (send = (): Promise<unknown> => client.get("k")): Promise<number[]> => {
     net.requests = [];
@@ -92,6 +92,21 @@ test("a reset distance probe closes only its own connection", async () => {
   net.serve = ({ port }) => (port === 3 ? "reset" : found("v"));
   await net.pass(200);
   expect(net.openConnections).toBe(before - 1);
+});
+
+test.for([
+  { mode: "strong", context: undefined, ports: [3, 3] },
+  { mode: "siblings", context: "c", ports: [3, 1] },
+])("two batches of $mode writes go to the nodes $ports", async ({ context, ports }) => {
+  const { net, client } = await open([1, 40, 40], { writers: [3], autoBatch: true });
+  const keys = ["a", "b", "c", "d"];
+  const result = { status: 204, writeId: "w", context, quorum: { needed: 2, acked: 2, epoch: 1 } };
+  net.serve = () => ({ status: 207, body: JSON.stringify({ results: keys.map(() => result) }) });
+  net.requests = [];
+  for (const value of ["1", "2"])
+    await net.run(Promise.all(keys.map((key) => client.put(key, value))));
+  const batches = net.requests.filter(({ url }) => url.pathname === "/v1/batch");
+  expect(batches.map(({ port }) => port)).toEqual(ports);
 });
 
 test("proxies get even shares at any distance", async () => {
