@@ -10,12 +10,22 @@ import { RoundMonitor } from "./round-monitor.ts";
 
 /** Subgroups that have ended wait for the others for at most this share of the remaining time. */
 const LINGER_SHARE = 0.25;
+/** After this share of its timeout, a round splits its messages even if the hedging budget is exhausted. */
+const FREE_SPLIT_SHARE = 0.5;
 
 /** The quorum of the keys that share a replica set. It is given the responses for its own items only. */
 export interface SubgroupQuorum<I, T> extends ReplicaOrder, Quorum<readonly ReplicaResponse<T>[]> {
   readonly items: readonly I[];
   /** The items for this replica, if they can differ from `items`. Called just before they are sent. */
   sendTo?(node: NodeId): readonly I[];
+  /** The undecided items of this replica's message. Required for `splitsOverdue`. */
+  split?(node: NodeId): readonly SplitItem<I, T>[];
+}
+
+export interface SplitItem<I, T> {
+  readonly item: I;
+  /** Takes the response to a message with only this item. */
+  add(response: GroupResponse<T>, now: Instant): void;
 }
 
 export interface EndedSubgroup<Q> {
@@ -30,6 +40,8 @@ interface GroupRoundPlan<I, T, Q> {
   readonly deadline: Deadline;
   /** How long subgroups that have ended may wait for the others. */
   readonly lingerMs?: number;
+  /** Whether the items of long overdue messages are requested again, each in its own message. */
+  readonly splitsOverdue?: boolean;
   readonly send: Send<I, T>;
   /**
    * Requests only digests. If set, a subgroup uses `send` for its first replica, and this for its other initial
@@ -78,6 +90,8 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
   readonly #digestOutbox = new Map<NodeId, Message<Q>>();
   readonly #sent: SentRequest[] = [];
   #isFlushing = false;
+  #maySplit: boolean;
+  #hasUsedBudget = false;
   /** The number of subgroups that have not ended. */
   #pending: number;
   /** The round's outcome for `RoundMonitor`: `met`, or else that of the last subgroup that failed. */
@@ -98,6 +112,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
       hasEnded: false,
     }));
     this.#pending = plan.quorums.length;
+    this.#maySplit = plan.splitsOverdue === true;
   }
 
   /** Settles when all subgroups have ended and every call of `onEnded` has settled. */
@@ -156,7 +171,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
    * Sends hedged requests. Those of one moment count as one in the budget, because they usually replace one message.
    *
    * @param isLongOverdue whether the longest hedging delay has passed
-   * @returns whether a replica is left for a later hedged request
+   * @returns whether a hedged request or a split may still follow
    */
   #onOverdue(now: Instant, isLongOverdue: boolean): boolean {
     const { hedging, replicas } = this.#modules;
@@ -174,9 +189,39 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
       }
     }
     this.#flush();
+    this.#hasUsedBudget ||= isAllowed === true;
+    if (isLongOverdue && this.#maySplit && this.#pending > 0) {
+      // Overload or distance makes every round overdue, and splitting them all would multiply the load.
+      const { at, begunAt } = this.#plan.deadline;
+      const isUrgent = now - begunAt >= (at - begunAt) * FREE_SPLIT_SHARE;
+      if (isUrgent || this.#hasUsedBudget || takeHedge()) this.#split();
+    }
     return this.#subgroups.some(
-      ({ hasEnded, selector }) => !hasEnded && selector.next !== undefined,
+      ({ hasEnded, selector }) => !hasEnded && (this.#maySplit || selector.next !== undefined),
     );
+  }
+
+  /**
+   * A replica responds only when it has read every key of a message, so one slow disk read delays the cached keys too.
+   * The original messages still count: they are ahead if the delay is in the network.
+   */
+  #split(): void {
+    const { clock, replicas } = this.#modules;
+    this.#maySplit = false;
+    for (const subgroup of this.#subgroups) {
+      for (const { node, tookMs, failure } of subgroup.selector.requests) {
+        if (subgroup.hasEnded || tookMs !== undefined || failure !== undefined) continue;
+        for (const part of subgroup.quorum.split?.(node) ?? []) {
+          const onResponse: OnGroupResponse<T> = (response) => {
+            if (subgroup.hasEnded) return;
+            const now = clock.now();
+            part.add(response, now);
+            this.#decide(subgroup, now);
+          };
+          this.#plan.send(replicas.of(node), [part.item], onResponse, undefined, node);
+        }
+      }
+    }
   }
 
   /** Queues the requests that the quorum needs: the initial ones, or a fallback for a replica that has failed. */

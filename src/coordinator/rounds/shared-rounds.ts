@@ -11,7 +11,12 @@ import type { Instant } from "../../ports/clock.ts";
 import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { Deadline } from "./deadline.ts";
-import { GroupRound, type Send as GroupSend, type SubgroupQuorum } from "./group-round.ts";
+import {
+  GroupRound,
+  type Send as GroupSend,
+  type SplitItem,
+  type SubgroupQuorum,
+} from "./group-round.ts";
 import type { ReplicaFailure } from "./replica-selector.ts";
 import {
   roundEndOf,
@@ -76,6 +81,8 @@ interface Entry<K> {
   /** `alone`: a replica refused this key's query, which must be repeated in a round of its own to reach another. */
   end: RoundEnd | "alone" | undefined;
   isResolved: boolean;
+  /** The replicas that have responded, tracked once the key's messages are split. None may count twice. */
+  heard?: Set<NodeId>;
 }
 
 interface Joined<K> extends Pick<Entry<K>, "key" | "resolve"> {
@@ -272,6 +279,8 @@ export class SharedRound<K extends KeyQuorum<T>, T> {
         name,
         quorums: this.#subgroups,
         deadline,
+        splitsOverdue:
+          deadline.isolatedIn !== undefined && (name === "read" || name === "timestamp"),
         send: adapt(send),
         sendDigest: sendDigest && adapt(sendDigest),
         onEnded: (ended) => ended.forEach(({ quorum }) => quorum.close()),
@@ -338,7 +347,8 @@ class Subgroup<K extends KeyQuorum<T>, T> implements SubgroupQuorum<K, T> {
     // message, and still lacks a verdict, must therefore continue `alone` to reach the other replicas.
     const lacksFallback = response.kind === "ok" && this.first < this.replicas.length;
     this.#sent.get(node)?.forEach((entry, at) => {
-      if (entry.end !== undefined) return;
+      if (entry.end !== undefined || entry.heard?.has(node) === true) return;
+      entry.heard?.add(node);
       const keyResponse = responseAt(response, at);
       entry.key.quorum.add(node, keyResponse, now);
       if (keyResponse.kind === "ok") return this.#decide(entry, now);
@@ -347,6 +357,23 @@ class Subgroup<K extends KeyQuorum<T>, T> implements SubgroupQuorum<K, T> {
       this.#decide(entry, now, lacksFallback ? "alone" : undefined);
     });
     if (!this.#delaysResults) this.#resolveEnded(now);
+  }
+
+  split(node: NodeId): readonly SplitItem<K, T>[] {
+    const pending = this.#sent.get(node)?.filter(({ end }) => end === undefined) ?? [];
+    return pending.map((entry) => {
+      const heard = (entry.heard ??= new Set());
+      const add = (response: GroupResponse<T>, now: Instant): void => {
+        const own = responseAt(response, 0);
+        // After a failure, the original message may still succeed.
+        if (own.kind !== "ok" || entry.end !== undefined || heard.has(node)) return;
+        heard.add(node);
+        entry.key.quorum.add(node, own, now);
+        this.#decide(entry, now);
+        this.#resolveEnded(now);
+      };
+      return { item: entry.key, add };
+    });
   }
 
   /** Called once responses are long overdue. Quorums stop waiting for optional ones, and ended keys resolve. */

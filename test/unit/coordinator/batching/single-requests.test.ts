@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
+import { sleep } from "../../../../src/ports/clock.ts";
 import {
   failureOf,
   LATENCY_MS,
@@ -131,6 +132,45 @@ describe("concurrent single requests (N=3 R=W=2)", () => {
     n1.corruptRecord("bad");
     expect(await forEach(cluster, ["a", "b", "bad"], read)).toEqual([undefined, undefined, "v"]);
     expect(sentKinds(cluster)).toContain("digest-many");
+  });
+
+  test("do not time out behind another key's disk read, even without a hedging budget", async () => {
+    const cluster = await VirtualCluster.open();
+    const n1 = cluster.node(1);
+    await cluster.run(n1.put("hot", "v", { w: 3 }));
+    for (const { disk, clock } of cluster.nodes)
+      disk.pause = (work) => (work === "getMany" ? sleep(clock, 600) : Promise.resolve());
+    const timeOf = async (
+      cold: string,
+      call: (key: string) => Promise<unknown>,
+    ): Promise<number | undefined> => {
+      const begun = cluster.time.now();
+      const times = await forEach(cluster, ["hot", cold, "hot"], (key) =>
+        call(key).then(
+          () => cluster.time.now() - begun,
+          () => Infinity,
+        ),
+      );
+      return times[2];
+    };
+    const options = { timeoutMs: 400 };
+    expect(await timeOf("cold", (key) => n1.put(key, "v", options))).toBeLessThan(60);
+    const reads: (number | undefined)[] = [];
+    for (const cold of KEYS) reads.push(await timeOf(cold, (key) => n1.get(key, options)));
+    expect(new Set(reads)).toEqual(new Set([50, 200].map((ms) => ms + 2 * LATENCY_MS)));
+  });
+
+  test("count a distant replica's first response, and not its repetition", async () => {
+    const cluster = await VirtualCluster.open();
+    cluster.deliveryPolicy = () => [40];
+    const begun = cluster.time.now();
+    await forEach(cluster, KEYS, (key) => cluster.node(1).get(key));
+    expect(cluster.time.now() - begun).toBe(80);
+    cluster.silence([cluster.node(3)]);
+    const errors = await forEach(cluster, KEYS, (key) =>
+      failureOf(cluster.node(1).get(key, { r: 3, timeoutMs: 400 })),
+    );
+    for (const { data } of errors) expect(data).toMatchObject({ needed: 3, acked: 2 });
   });
 
   test("request a repeated key only once, as a batch does", async () => {
