@@ -144,6 +144,11 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     if (errors.length > 0) throw errors[0];
   }
 
+  /** The requests so far for this subgroup. */
+  requestsOf(quorum: Q): readonly SentRequest[] {
+    return this.#subgroups.find((each) => each.quorum === quorum)?.selector.requests ?? [];
+  }
+
   #start(now: Instant): void {
     const { deadline, name, quorums } = this.#plan;
     this.#monitor.begin(now);

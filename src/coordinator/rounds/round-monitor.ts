@@ -142,7 +142,7 @@ export class RoundMonitor {
       phase: labelOf(this.#name),
       ms: Math.round(ms),
       end,
-      replicas: Object.fromEntries(requests.map(logged)),
+      replicas: replicaTimes(requests),
     }));
     for (const { reason, tookMs } of requests) {
       if (reason === "hedged") hedges.with(tookMs === undefined ? "wasted" : "won").add();
@@ -151,6 +151,10 @@ export class RoundMonitor {
     // A round that has not met its quorum ends its span with an error.
     this.#span?.end(end === "met" ? undefined : end);
   }
+}
+
+export function replicaTimes(requests: readonly SentRequest[]): NonNullable<Phase["replicas"]> {
+  return Object.fromEntries(requests.map(logged));
 }
 
 function logged({ node, tookMs, failure }: SentRequest): readonly [NodeId, number | string] {

@@ -17,7 +17,7 @@ import {
   type SplitItem,
   type SubgroupQuorum,
 } from "./group-round.ts";
-import type { ReplicaFailure } from "./replica-selector.ts";
+import type { ReplicaFailure, SentRequest } from "./replica-selector.ts";
 import {
   roundEndOf,
   HAS_NEXT_ROUND,
@@ -26,7 +26,7 @@ import {
   type RoundEnd,
   type RoundModules,
 } from "./round.ts";
-import { labelOf } from "./round-monitor.ts";
+import { labelOf, replicaTimes } from "./round-monitor.ts";
 
 /**
  * A key joins a group only if its deadline differs from the first key's by at most this share of the time left. The
@@ -246,6 +246,7 @@ export class SharedRound<K extends KeyQuorum<T>, T> {
   readonly #facts: RoundFacts;
   readonly #modules: RoundModules;
   readonly #subgroups: Subgroup<K, T>[] = [];
+  #round: GroupRound<K, T, Subgroup<K, T>> | undefined;
 
   constructor(phase: SharedPhase<K, T>, deadline: Deadline, modules: RoundModules) {
     const { clock } = modules;
@@ -256,7 +257,12 @@ export class SharedRound<K extends KeyQuorum<T>, T> {
 
   /** @param first how many of the replicas are contacted initially */
   addSubgroup(replicas: readonly NodeId[], first: number): Subgroup<K, T> {
-    const subgroup = new Subgroup<K, T>(replicas, first, this.#facts);
+    const subgroup: Subgroup<K, T> = new Subgroup(
+      replicas,
+      first,
+      this.#facts,
+      () => this.#round?.requestsOf(subgroup) ?? [],
+    );
     this.#subgroups.push(subgroup);
     return subgroup;
   }
@@ -274,7 +280,7 @@ export class SharedRound<K extends KeyQuorum<T>, T> {
         if (sendsLeft >= 0)
           sendKeys({ node, replica, deadline: deadline.at, span }, keys, onResponse);
       };
-    return new GroupRound<K, T, Subgroup<K, T>>(
+    this.#round = new GroupRound<K, T, Subgroup<K, T>>(
       {
         name,
         quorums: this.#subgroups,
@@ -286,7 +292,8 @@ export class SharedRound<K extends KeyQuorum<T>, T> {
         onEnded: (ended) => ended.forEach(({ quorum }) => quorum.close()),
       },
       this.#modules,
-    ).run();
+    );
+    return this.#round.run();
   }
 }
 
@@ -307,6 +314,7 @@ class Subgroup<K extends KeyQuorum<T>, T> implements SubgroupQuorum<K, T> {
   readonly replicas: readonly NodeId[];
   readonly first: number;
   readonly #round: RoundFacts;
+  readonly #requests: () => readonly SentRequest[];
   readonly #entries: Entry<K>[] = [];
   /** The keys in each node's message, in the order of its responses. */
   readonly #sent = new Map<NodeId, readonly Entry<K>[]>();
@@ -315,10 +323,16 @@ class Subgroup<K extends KeyQuorum<T>, T> implements SubgroupQuorum<K, T> {
   #pending = 0;
   #hasFailed = false;
 
-  constructor(replicas: readonly NodeId[], first: number, round: RoundFacts) {
+  constructor(
+    replicas: readonly NodeId[],
+    first: number,
+    round: RoundFacts,
+    requests: () => readonly SentRequest[],
+  ) {
     this.replicas = replicas;
     this.first = first;
     this.#round = round;
+    this.#requests = requests;
     this.#delaysResults = HAS_NEXT_ROUND.has(round.name) && round.deadline.isolatedIn === undefined;
   }
 
@@ -418,14 +432,13 @@ class Subgroup<K extends KeyQuorum<T>, T> implements SubgroupQuorum<K, T> {
       const { end, failed = NO_FAILURES } = entry;
       if (end === undefined || entry.isResolved) continue;
       entry.isResolved = true;
-      // A `Deadline` also collects its operation's phases for the log. Copy the replicas' times from the group's
-      // deadline to the key's, with the key's own duration and end.
+      // A `Deadline` also collects its operation's phases for the log. The round may go on for other keys.
       if (entry.key.deadline !== deadline)
         entry.key.deadline.recordPhase(() => ({
-          ...deadline.phases()[0],
           phase: labelOf(name),
           ms,
           end,
+          replicas: replicaTimes(this.#requests()),
         }));
       entry.resolve(end === "alone" ? undefined : { end, failed });
     }

@@ -173,6 +173,19 @@ describe("concurrent single requests (N=3 R=W=2)", () => {
     for (const { data } of errors) expect(data).toMatchObject({ needed: 3, acked: 2 });
   });
 
+  test("log their slow replicas while their round goes on for others", async () => {
+    const cluster = await VirtualCluster.open({ options: { slowOperationMs: 10 } });
+    const n1 = cluster.node(1);
+    cluster.deliveryPolicy = () => [10];
+    cluster.silence([cluster.node(3)]);
+    await forEach(cluster, ["a", "b", "all"], (key) =>
+      n1.get(key, { r: key === "all" ? 3 : 2, requestId: key }).catch(() => undefined),
+    );
+    const line = n1.telemetry.lines.find(({ fields }) => fields["requestId"] === "b");
+    expect(line?.fields["phases"]).toMatchObject([{ phase: "read", replicas: { n2: 20 } }]);
+    expect(line?.fields["slowReplicas"]).toContain("n2");
+  });
+
   test("request a repeated key only once, as a batch does", async () => {
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
