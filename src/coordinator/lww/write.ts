@@ -116,7 +116,9 @@ async function writeAbove(
   checkConnected(plan, modules);
   // Fault injection for tests: stall, so that other attempts and writes can overtake this one.
   if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
-  const replicated = { record, timestamp, purpose: "client", shared: shared?.writes } as const;
+  // Replicas take a tombstone in a multi-key message for part of a bulk delete, and do not cache it.
+  const writes = plan.content === undefined ? undefined : shared?.writes;
+  const replicated = { record, timestamp, purpose: "client", shared: writes } as const;
   const acked = await replicate(plan, order, replicated, modules);
   // `hasRival`: a replica has seen the query of another attempt, even if the client calls this one the first.
   if (attempt !== undefined && (mayBeRetry(plan) || query.hasRival))

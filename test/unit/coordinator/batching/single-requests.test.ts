@@ -186,6 +186,16 @@ describe("concurrent single requests (N=3 R=W=2)", () => {
     expect(line?.fields["slowReplicas"]).toContain("n2");
   });
 
+  test("leave their tombstones in the cache", async () => {
+    const cluster = await VirtualCluster.open();
+    const n1 = cluster.node(1);
+    await forEach(cluster, KEYS, (key) => n1.delete(key, { w: 3 }));
+    const diskReads = (): number[] => cluster.nodes.map(({ disk }) => disk.calls.getMany);
+    const before = diskReads();
+    await forEach(cluster, KEYS, (key) => n1.get(key, { r: 3 }));
+    expect(diskReads()).toEqual(before);
+  });
+
   test("request a repeated key only once, as a batch does", async () => {
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
