@@ -176,7 +176,13 @@ export class SharedRounds<K extends KeyRound<T>, T> {
     // No other key has joined, so there is nothing to share.
     if (entries.length === 1) return entries[0]?.resolve(undefined);
     const { clock, telemetry } = this.#modules;
-    const deadline = new Deadline(clock, group.until - clock.now());
+    // Single requests are judged by their own grace periods. The round's only decides its outcome in the metrics.
+    const countsUntil =
+      group.isolatedIn === undefined
+        ? group.until
+        : Math.max(...entries.map(({ key }) => key.deadline.countsUntil));
+    const now = clock.now();
+    const deadline = new Deadline(clock, group.until - now, countsUntil - now);
     deadline.isolatedIn = group.isolatedIn;
     if (group.isolatedIn !== undefined)
       telemetry.metrics.sharedRoundRequests.with(labelOf(this.#phase.name)).add(entries.length);

@@ -196,6 +196,15 @@ describe("concurrent single requests (N=3 R=W=2)", () => {
     expect(diskReads()).toEqual(before);
   });
 
+  test("record a round as met if a stall delays it into the grace period", async () => {
+    const cluster = await VirtualCluster.open();
+    const n1 = cluster.node(1);
+    cluster.time.after(1.5 * LATENCY_MS, () => n1.clock.pause());
+    cluster.time.after(300, () => n1.clock.resume());
+    await forEach(cluster, KEYS, (key) => n1.get(key, { timeoutMs: 100 }));
+    expect(n1.telemetry.observations("roundDuration", "read", "met")).toEqual([0.3, 0.3]);
+  });
+
   test("request a repeated key only once, as a batch does", async () => {
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
