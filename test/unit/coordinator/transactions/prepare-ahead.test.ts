@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import { needsPreviousReleases } from "../../../support/previous-release/release.ts";
 import { valueOf, type VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { check, inLockOrder, openDistant, ROUND_TRIP_MS, timeOf } from "./load.ts";
+import { check, inLockOrder, openDistant, ROUND_TRIP_MS } from "./load.ts";
 import { add, lockedKeys, openStrong, put, readAll, transact } from "./support.ts";
 
 /** A primary that n1 proposes, and a secondary that n2 proposes. */
@@ -63,8 +63,9 @@ test("a transaction that fails at its primary does not wait for a silent seconda
   const [primary, secondary] = keysOf(cluster);
   cluster.silence([cluster.node(2)]);
   const failing = [{ ...put(primary, "1"), ...check(primary) }, put(secondary, "1")];
-  const failure = expect(transact(n1, failing)).rejects.toMatchObject({ code: "condition-unmet" });
-  expect(await timeOf(cluster, failure)).toBeLessThan(5 * ROUND_TRIP_MS);
+  const begun = cluster.time.now();
+  expect((await cluster.errorOf(transact(n1, failing))).code).toBe("condition-unmet");
+  expect(cluster.time.now() - begun).toBeLessThan(5 * ROUND_TRIP_MS);
 });
 
 test("a key that has a value, but no cached ballot, is prepared once and keeps it", async () => {
