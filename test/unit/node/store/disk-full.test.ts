@@ -3,7 +3,8 @@
 // of that. After a batch fails for lack of space, it reopens its storage at the next poll (one a
 // second) that finds enough space.
 
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { PrePromisedBallots } from "../../../../src/coordinator/strong/pre-promised.ts";
 import type { KvError } from "../../../../src/core/errors.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { metaKey } from "../../../../src/node/store/meta.ts";
@@ -353,9 +354,9 @@ test("a node with a full disk does not log a warning for every heartbeat of a re
   expect(warnings.length).toBeLessThan(20);
 });
 
-/** Any change of the cluster configuration does that. Also waits until the nodes have measured their free space. */
+/** As if they had been evicted. Also waits until the nodes have measured their free space. */
 async function dropCachedBallots(cluster: VirtualCluster): Promise<void> {
-  const name = parseBucketName("other");
-  await cluster.run(cluster.node(1).change({ kind: "put", name, properties: {}, expect: "any" }));
+  const take = vi.spyOn(PrePromisedBallots.prototype, "take").mockReturnValue(undefined);
+  onTestFinished(() => take.mockRestore());
   await cluster.time.advance(1_100);
 }
