@@ -37,7 +37,8 @@ export const COMMANDS: readonly BenchCommand[] = [
   DEFAULT_COMMAND,
   {
     name: "release",
-    summary: "the run behind the performance page: etcd, NATS KV, Redis and the previous release",
+    summary:
+      "the run behind the performance page: etcd with TLS; on request, other stores and releases",
     options: RELEASE_OPTIONS,
   },
   {

@@ -2,9 +2,9 @@ import { parseArgs } from "node:util";
 import { PREVIOUS_COMMIT } from "../../test/support/previous-release/release.ts";
 import { atLeastOne } from "../options.ts";
 
-/** The parts that the performance page shows. */
-const PAGE_PARTS = ["etcd", "txn", "clients", "single", "lone"] as const;
-const PARTS = [...PAGE_PARTS, "tls", "previous"] as const;
+/** The part that `--write` puts into the performance page. */
+const PAGE_PART = "tls";
+const PARTS = [PAGE_PART, "etcd", "txn", "clients", "single", "lone", "previous"] as const;
 export type Part = (typeof PARTS)[number];
 
 export interface ReleaseOptions {
@@ -23,7 +23,7 @@ export function parseOptions(args: readonly string[]): ReleaseOptions {
   const { values } = parseArgs({
     args: [...args],
     options: {
-      part: { type: "string", default: PAGE_PARTS.join() },
+      part: { type: "string", default: PAGE_PART },
       rounds: { type: "string", default: "5" },
       before: { type: "string", default: PREVIOUS_COMMIT },
       quick: { type: "boolean", default: false },
@@ -32,8 +32,8 @@ export function parseOptions(args: readonly string[]): ReleaseOptions {
     },
   });
   const parts = values.part.split(",").map(partOf);
-  if (values.write && parts.toSorted().join() !== PAGE_PARTS.toSorted().join())
-    throw new Error(`--write needs the parts ${PAGE_PARTS.join()}: the page shows one whole run`);
+  if (values.write && values.part !== PAGE_PART)
+    throw new Error(`--write takes only the part ${PAGE_PART}: the page shows one whole run`);
   return { ...values, parts, rounds: values.quick ? 1 : atLeastOne("rounds", values.rounds) };
 }
 

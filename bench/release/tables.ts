@@ -21,7 +21,7 @@ type Figure = "perSecond" | "serverMicros" | "p50Ms" | "residentMiB";
 type Column = readonly [head: string, cell: (contender: string) => string];
 type Workload = readonly [label: string, mix: Mix];
 
-export const BATCHED_WORKLOADS: readonly Workload[] = [
+const BATCHED_WORKLOADS: readonly Workload[] = [
   ["uniform writes", PUT],
   ["uniform reads", GET],
   ["YCSB A", YCSB_A],

@@ -34,8 +34,13 @@ function rounds(contender: string, rates: readonly number[], rest: Partial<Sampl
   return rates.map((perSecond, round) => ({ ...common, perSecond, round }));
 }
 
-function resultsOf(concurrent: readonly Sample[]): Results {
-  return { machine: MACHINE, options: parseOptions([]), versions: [], series: { concurrent } };
+function resultsOf(samples: readonly Sample[]): Results {
+  return {
+    machine: MACHINE,
+    options: parseOptions([]),
+    versions: [],
+    series: { tlsSingle: samples, tlsBatched: samples },
+  };
 }
 
 test("a ratio is the median of the rounds' ratios (4, 1 and 9), not the ratio of the medians (2)", () => {
@@ -44,7 +49,7 @@ test("a ratio is the median of the rounds' ratios (4, 1 and 9), not the ratio of
     ...rounds(NAMES.grpc, [250, 2_000, 1_000]),
     ...rounds(NAMES.lww, [500, 4_000, 2_000], { serverMicros: 30 }),
   ];
-  expect(blocksOf(resultsOf(samples))["etcd"]?.replaceAll(/ +/g, " ")).toContain(
+  expect(blocksOf(resultsOf(samples))["tls-batched"]?.replaceAll(/ +/g, " ")).toContain(
     "| uniform writes | 1,000 | 2,000 | 4.00 (1.00–9.00) | 2,000 | 2.00 (2.00–2.00) | 70 / 70 / 30 |",
   );
 });
@@ -109,9 +114,9 @@ test("the performance page has a marker for every block, and writing replaces wh
 
 test("the chart labels a bar with the median", () => {
   const samples = Object.values(NAMES).flatMap((name) =>
-    ["PUT", "GET"].flatMap((mix) => rounds(name, [900, 1_000, 1_200], { mix })),
+    ["PUT", "GET", "YCSB A", "insert"].flatMap((mix) => rounds(name, [900, 1_000, 1_200], { mix })),
   );
-  expect(chartOf(resultsOf(samples)).match(/>1,000</g)).toHaveLength(12);
+  expect(chartOf(resultsOf(samples)).match(/>1,000</g)).toHaveLength(18);
 });
 
 test("--part rejects an unknown name, and --write a partial run", () => {
