@@ -9,13 +9,14 @@ import type {
   CopyView,
   MemberView,
   Pauses,
+  PeerReport,
   ResyncView,
   SalvageLoss,
   TombstoneGcView,
   UpgradeView,
 } from "../ports/node-view.ts";
 import type { Operations } from "../ports/operations.ts";
-import type { Reports } from "./peers/reports.ts";
+import type { Report } from "../core/messages/report.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { MemberUsage } from "../core/usage/usage.ts";
 import type { StorageSpace } from "../ports/storage.ts";
@@ -35,7 +36,11 @@ export interface ServedNode {
   /** Briefly pauses writes to `strong` buckets, and ends the transactions in flight. */
   readonly writePause: Pauses;
   /** The status reports of all nodes, including this one. */
-  readonly reports: Reports;
+  readonly reports: {
+    /** @param own builds this node's report whenever a peer requests it */
+    open(own: () => Report): void;
+    others(): Promise<readonly PeerReport[]>;
+  };
   readonly clusterConfig: ClusterConfig;
   /** False until this node has learned from the members which cluster configuration is the newest. */
   readonly hasClusterConfig: boolean;
