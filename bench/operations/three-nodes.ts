@@ -7,7 +7,7 @@ import { PeerTransport } from "../../src/node/io/peer/peer-transport.ts";
 import { systemClock } from "../../src/node/io/system-clock.ts";
 import { systemRng } from "../../src/node/io/system-rng.ts";
 import { systemTelemetry } from "../../src/node/io/telemetry.ts";
-import { Node } from "../../src/node/node.ts";
+import { Node } from "../../src/node/wiring/node.ts";
 import type { Operations } from "../../src/ports/operations.ts";
 import type { Storage } from "../../src/ports/storage.ts";
 import { MemoryDisk } from "../../src/simulation/adapters/memory-storage.ts";

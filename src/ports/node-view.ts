@@ -19,7 +19,7 @@ import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
 import type { QuorumRepairStatus } from "../core/buckets/quorum-transition.ts";
 
 // What a node reports about itself and its cluster. The HTTP layer renders `NodeView` as the status and health routes,
-// which `kv status` and the console read. `node/live-view.ts` implements it.
+// which `kv status` and the console read. `node/wiring/live-view.ts` implements it.
 
 export type MemberState =
   | PeerState

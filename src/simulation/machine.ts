@@ -1,8 +1,8 @@
 import { OPTION_NAMES, OPTIONS, type Config } from "../core/config/config.ts";
 import { hasCode } from "../core/errors.ts";
 import type { NodeId } from "../core/ids.ts";
-import type { NodeModules, NodeOptions } from "../node/node.ts";
-import type { ServedNode } from "../node/served-node.ts";
+import type { NodeModules, NodeOptions } from "../node/wiring/node.ts";
+import type { ServedNode } from "../ports/served-node.ts";
 import { sleep } from "../ports/clock.ts";
 import type { InProcessNetwork } from "./adapters/in-process-network.ts";
 import { InProcessTransport } from "./adapters/in-process-transport.ts";

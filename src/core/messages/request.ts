@@ -136,7 +136,7 @@ import {
 // Every request that one node can send to another, in one table. To add a request:
 //
 // 1. Add a row to `REQUESTS`. Its types, its encoding and the checks that a receiver applies all follow from the row.
-// 2. Add its handler: in `node/peers/replica-handlers.ts` if it concerns keys, and otherwise in `node/peering.ts`.
+// 2. Add its handler: in `node/peers/replica-handlers.ts` if it concerns keys, and otherwise in `node/wiring/peering.ts`.
 // 3. The previous release does not know the request, so send it only with a feature of `releases/features.ts`.
 //
 // `envelope.ts` shows where the tag and the body stand on the wire.

@@ -12,7 +12,7 @@ import type { MirrorMember } from "./mirror-member.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { RecordWriter } from "../../coordinator/mirror/record-writer.ts";
 
-/** What any node needs to serve operators and the other site of a mirror. `node/mirroring.ts` assembles it. */
+/** What any node needs to serve operators and the other site of a mirror. `node/wiring/mirroring.ts` assembles it. */
 export interface MirrorModules extends Pick<AdmissionModules, "awaitLease" | "caughtUp"> {
   /** @throws KvError `clock-unsafe` if this node's clock is too far from those of the members */
   readonly checkClock: () => void;

@@ -1,5 +1,5 @@
 import { hasCode, messageOf } from "../../../src/core/errors.ts";
-import { Node } from "../../../src/node/node.ts";
+import { Node } from "../../../src/node/wiring/node.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
 import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { COORDINATOR } from "../../support/virtual/coordinator-program.ts";

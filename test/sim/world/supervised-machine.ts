@@ -3,7 +3,7 @@ import type { Operations } from "../../../src/ports/operations.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { isFinal } from "../../../src/core/layout/finalisation.ts";
 import { FEATURES } from "../../../src/core/releases/features.ts";
-import type { ServedNode } from "../../../src/node/served-node.ts";
+import type { ServedNode } from "../../../src/ports/served-node.ts";
 import { PEER_REPORTS_MS_MAX } from "../../../src/node/resync/resync.ts";
 import { sleep } from "../../../src/ports/clock.ts";
 import { Machine, type MachineOptions, type Program } from "../../../src/simulation/machine.ts";

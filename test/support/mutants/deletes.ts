@@ -39,7 +39,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   },
   "fence-not-queried": {
     breaks: "a lagging clock gives writes timestamps below the GC watermark, and they are rejected",
-    file: "src/node/node",
+    file: "src/node/wiring/node",
     find: "fence: () => tombstoneGc.highestFence",
     replace: "fence: () => 0",
   },
@@ -53,7 +53,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   "copied-directory-without-watermark": {
     breaks: "a resynced data directory cannot pass on what was garbage-collected",
     checkers: ["no-resurrection", "regular", "convergence"],
-    file: "src/node/ownership",
+    file: "src/node/wiring/ownership",
     find: "onCopied: () => tombstoneGc.onCopied()",
     replace: "onCopied: async () => {}",
   },

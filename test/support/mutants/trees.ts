@@ -26,7 +26,7 @@ export const TREES: Readonly<Record<string, Mutant>> = {
       'void (this.#isComplete = this.trees.view.peers.every((it) => it.result === "verified"));',
     also: [
       {
-        file: "src/node/maintenance",
+        file: "src/node/wiring/maintenance",
         find: "this.#networkTasks = [",
         replace: "this.scrub.trees = this.treeExchange; this.#networkTasks = [",
       },

@@ -1,6 +1,6 @@
 /** Translates between the current names in the port interfaces and those of releases up to 0.6.0. */
 import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
-import type { NodeModules } from "../../../src/node/node.ts";
+import type { NodeModules } from "../../../src/node/wiring/node.ts";
 import type { Operations } from "../../../src/ports/operations.ts";
 import type { Transport, TransportEvents } from "../../../src/ports/transport.ts";
 

@@ -6,7 +6,7 @@ import { clusterConfigJson } from "../../../src/core/layout/config-json.ts";
 import type { Layout } from "../../../src/core/layout/layout.ts";
 import type { Member } from "../../../src/core/layout/member.ts";
 import { readClusterConfig } from "../../../src/core/messages/cluster-config.ts";
-import type { ServedNode } from "../../../src/node/served-node.ts";
+import type { ServedNode } from "../../../src/ports/served-node.ts";
 import { StorageError } from "../../../src/ports/storage.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
 import { formerChange, formerPorts, withTimestamps } from "./names.ts";

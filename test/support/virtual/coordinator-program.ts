@@ -1,4 +1,4 @@
-import { CoordinatorNode, ephemeralNodeId } from "../../../src/node/coordinator-node.ts";
+import { CoordinatorNode, ephemeralNodeId } from "../../../src/node/wiring/coordinator-node.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
 
 /** The program of a coordinator-only machine. */

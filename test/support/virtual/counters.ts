@@ -1,6 +1,6 @@
 import { KvError } from "../../../src/core/errors.ts";
 import { suspendAwareClock } from "../../../src/node/io/suspend-aware-clock.ts";
-import { Node } from "../../../src/node/node.ts";
+import { Node } from "../../../src/node/wiring/node.ts";
 import type { WriteResult } from "../../../src/ports/operations.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
 import { VirtualCluster, type VirtualClusterOptions } from "./virtual-cluster.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { drain } from "../../../src/node/drain.ts";
+import { drain } from "../../../src/node/wiring/drain.ts";
 import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
 import { drain as drainEvents } from "../../support/virtual/virtual-cluster.ts";
 

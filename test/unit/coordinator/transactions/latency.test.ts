@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
-import { Node } from "../../../../src/node/node.ts";
+import { Node } from "../../../../src/node/wiring/node.ts";
 import type { TransactionOperation } from "../../../../src/ports/operations.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import { needsPreviousReleases } from "../../../support/previous-release/release.ts";

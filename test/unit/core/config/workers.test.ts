@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { autoWorkers, isWorkerId, workerId } from "../../../../src/core/config/workers.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
-import { ephemeralNodeId } from "../../../../src/node/coordinator-node.ts";
+import { ephemeralNodeId } from "../../../../src/node/wiring/coordinator-node.ts";
 import {
   receivedArrival,
   SendTimes,

@@ -8,7 +8,7 @@ import { msOfTimestamp } from "../../../../src/core/hlc.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { NO_BALLOT, timestampOfBallot } from "../../../../src/core/version/strong/ballot.ts";
 import { unconfirmedBytes } from "../../../../src/core/version/unconfirmed.ts";
-import { Node } from "../../../../src/node/node.ts";
+import { Node } from "../../../../src/node/wiring/node.ts";
 import { GcWatermark } from "../../../../src/node/store/gc-watermark.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";

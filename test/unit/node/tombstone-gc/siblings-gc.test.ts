@@ -4,7 +4,7 @@
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
-import { Node } from "../../../../src/node/node.ts";
+import { Node } from "../../../../src/node/wiring/node.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import { needsPreviousReleases, RELEASE_0_7_0 } from "../../../support/previous-release/release.ts";
 import {

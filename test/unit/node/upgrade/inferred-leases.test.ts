@@ -3,7 +3,7 @@
 // (here, a one-time token) then expire by the wall clock. `Node` is the current release.
 
 import { describe, expect, test } from "vitest";
-import { Node } from "../../../../src/node/node.ts";
+import { Node } from "../../../../src/node/wiring/node.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import {
   needsPreviousReleases,

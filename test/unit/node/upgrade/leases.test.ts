@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
-import { Node } from "../../../../src/node/node.ts";
+import { Node } from "../../../../src/node/wiring/node.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import { needsPreviousReleases, RELEASE_0_5_0 } from "../../../support/previous-release/release.ts";
 import { restartAllOn } from "../../../support/previous-release/restart-all.ts";

@@ -2,7 +2,7 @@ import type { ClusterSecret } from "../../../../core/access/cluster-secret.ts";
 import { ANYBODY, isMonitoringUser, type User, type Users } from "../../../../core/access/users.ts";
 import { KvError } from "../../../../core/errors.ts";
 import type { Logger } from "../../../../ports/telemetry.ts";
-import type { ServedNode } from "../../../served-node.ts";
+import type { ServedNode } from "../../../../ports/served-node.ts";
 import type { RequestHead } from "../request/request-head.ts";
 import type { AccessGate } from "./access-gate.ts";
 import { UserIndex, type Authenticator } from "./user-index.ts";

@@ -9,7 +9,7 @@ import { FEATURES } from "../../../../core/releases/features.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import type { Logger } from "../../../../ports/telemetry.ts";
 import { Worker } from "../../../background/worker.ts";
-import type { ServedNode } from "../../../served-node.ts";
+import type { ServedNode } from "../../../../ports/served-node.ts";
 import { checkMemberAccess } from "./member-access.ts";
 
 const POLL_MS = 200;

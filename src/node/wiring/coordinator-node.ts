@@ -1,15 +1,15 @@
-import { Hedging, type HedgingOptions } from "../coordinator/rounds/hedging.ts";
-import { hex } from "../core/encoding/bytes.ts";
-import { NO_TIMESTAMP } from "../core/hlc.ts";
-import { parseNodeId, type ActorId, type NodeId } from "../core/ids.ts";
-import type { ClusterConfig } from "../core/layout/cluster-config.ts";
-import { temporaryActorPrefix } from "../core/layout/finalisation.ts";
-import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
-import { refusalOfPeer, refusalOfRemovedPeer } from "../core/membership/peer-rejection.ts";
-import { VERSION } from "../core/releases/build.ts";
-import { FEATURES, type NodeInfo } from "../core/releases/features.ts";
-import type { UpgradeView } from "../ports/node-view.ts";
-import type { Rng } from "../ports/rng.ts";
+import { Hedging, type HedgingOptions } from "../../coordinator/rounds/hedging.ts";
+import { hex } from "../../core/encoding/bytes.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import { parseNodeId, type ActorId, type NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { temporaryActorPrefix } from "../../core/layout/finalisation.ts";
+import type { MemberReleaseInfo } from "../../core/layout/member-releases.ts";
+import { refusalOfPeer, refusalOfRemovedPeer } from "../../core/membership/peer-rejection.ts";
+import { VERSION } from "../../core/releases/build.ts";
+import { FEATURES, type NodeInfo } from "../../core/releases/features.ts";
+import type { UpgradeView } from "../../ports/node-view.ts";
+import type { Rng } from "../../ports/rng.ts";
 import { BaseNode, type BaseNodeParts } from "./base-node.ts";
 import {
   createClusterParts,
@@ -20,21 +20,21 @@ import {
   type Environment,
 } from "./common-parts.ts";
 import type { CoordinationOptions } from "./coordination.ts";
-import { ForwardedChanges } from "./cluster-config/forwarded-changes.ts";
-import { PeerWatermarks } from "./tombstone-gc/peer-watermarks.ts";
-import { CoordinatorHeartbeat } from "./membership/coordinator-heartbeat.ts";
-import type { MembershipOptions } from "./membership/membership.ts";
-import { MemberReplicas } from "./peers/member-replicas.ts";
-import { MissedWritesReporter } from "./repair/missed-writes.ts";
-import type { ServedNode } from "./served-node.ts";
-import { createTemporaryActor, TimestampLease } from "./store/timestamp-lease.ts";
-import { UsageReports } from "./usage/usage-reports.ts";
-import type { UsageResponse } from "../core/usage/cluster-usage.ts";
-import type { CompactionAction, CompactionStatus } from "../core/compaction.ts";
-import { collectCompaction } from "./compaction/compaction-reports.ts";
-import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
-import { collectConvergence } from "./convergence/convergence-reports.ts";
-import { MirrorService } from "./mirror/mirror-service.ts";
+import { ForwardedChanges } from "../cluster-config/forwarded-changes.ts";
+import { PeerWatermarks } from "../tombstone-gc/peer-watermarks.ts";
+import { CoordinatorHeartbeat } from "../membership/coordinator-heartbeat.ts";
+import type { MembershipOptions } from "../membership/membership.ts";
+import { MemberReplicas } from "../peers/member-replicas.ts";
+import { MissedWritesReporter } from "../repair/missed-writes.ts";
+import type { ServedNode } from "../../ports/served-node.ts";
+import { createTemporaryActor, TimestampLease } from "../store/timestamp-lease.ts";
+import { UsageReports } from "../usage/usage-reports.ts";
+import type { UsageResponse } from "../../core/usage/cluster-usage.ts";
+import type { CompactionAction, CompactionStatus } from "../../core/compaction.ts";
+import { collectCompaction } from "../compaction/compaction-reports.ts";
+import type { ConvergenceAction, RepairStatus } from "../../core/convergence.ts";
+import { collectConvergence } from "../convergence/convergence-reports.ts";
+import { MirrorService } from "../mirror/mirror-service.ts";
 import { mirrorModulesOf } from "./mirroring.ts";
 
 /**

@@ -1,4 +1,4 @@
-import { sleep, type Clock } from "../ports/clock.ts";
+import { sleep, type Clock } from "../../ports/clock.ts";
 
 export interface DrainOptions {
   /** How long the node keeps serving after it has announced its shutdown. */

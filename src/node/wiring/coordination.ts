@@ -2,19 +2,19 @@ import {
   Coordinator,
   type CoordinatorModules,
   type CoordinatorOptions,
-} from "../coordinator/coordinator.ts";
-import { WaitingSubscribers } from "../coordinator/changes/waiting-subscribers.ts";
-import { Watches } from "../coordinator/watching/watches.ts";
-import type { ClusterSecret } from "../core/access/cluster-secret.ts";
-import type { TokenIdentity } from "../core/access/seal.ts";
-import { ContextTokens } from "../core/causal/context-tokens.ts";
-import type { ClusterId } from "../core/ids.ts";
-import { tokenIdentityOf } from "../core/layout/finalisation.ts";
-import { CursorTokens } from "../core/listing/cursor-tokens.ts";
-import type { RecordKey } from "../core/record-key.ts";
-import { SessionTokens } from "../core/session/session-tokens.ts";
-import type { TombstoneGc } from "./tombstone-gc/tombstone-gc.ts";
-import { bucketWatermark, keyWatermark, mirrorOfKey } from "../core/mirror/mirror.ts";
+} from "../../coordinator/coordinator.ts";
+import { WaitingSubscribers } from "../../coordinator/changes/waiting-subscribers.ts";
+import { Watches } from "../../coordinator/watching/watches.ts";
+import type { ClusterSecret } from "../../core/access/cluster-secret.ts";
+import type { TokenIdentity } from "../../core/access/seal.ts";
+import { ContextTokens } from "../../core/causal/context-tokens.ts";
+import type { ClusterId } from "../../core/ids.ts";
+import { tokenIdentityOf } from "../../core/layout/finalisation.ts";
+import { CursorTokens } from "../../core/listing/cursor-tokens.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import { SessionTokens } from "../../core/session/session-tokens.ts";
+import type { TombstoneGc } from "../tombstone-gc/tombstone-gc.ts";
+import { bucketWatermark, keyWatermark, mirrorOfKey } from "../../core/mirror/mirror.ts";
 
 export interface CoordinationOptions extends CoordinatorOptions {
   readonly clusterId: ClusterId;

@@ -1,7 +1,7 @@
-import { VERSION } from "../core/releases/build.ts";
-import type { Config } from "../core/config/config.ts";
-import type { AccessView, NodeView } from "../ports/node-view.ts";
-import type { ServedNode } from "./served-node.ts";
+import { VERSION } from "../../core/releases/build.ts";
+import type { Config } from "../../core/config/config.ts";
+import type { AccessView, NodeView } from "../../ports/node-view.ts";
+import type { ServedNode } from "../../ports/served-node.ts";
 
 interface LiveViewModules {
   readonly access: () => AccessView;

@@ -14,16 +14,16 @@ import type {
   SalvageLoss,
   TombstoneGcView,
   UpgradeView,
-} from "../ports/node-view.ts";
-import type { Operations } from "../ports/operations.ts";
+} from "./node-view.ts";
+import type { Operations } from "./operations.ts";
 import type { Report } from "../core/messages/report.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { MemberUsage } from "../core/usage/usage.ts";
-import type { StorageSpace } from "../ports/storage.ts";
+import type { StorageSpace } from "./storage.ts";
 import type { CompactionAction, CompactionStatus } from "../core/compaction.ts";
 import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
-import type { Mirrors } from "../ports/mirrors.ts";
-import type { Clock } from "../ports/clock.ts";
+import type { Mirrors } from "./mirrors.ts";
+import type { Clock } from "./clock.ts";
 import type { QuorumRepairStatus } from "../core/buckets/quorum-transition.ts";
 
 /** What the HTTP layer and the process need from a node, whether it is a member or a coordinator-only node. */
