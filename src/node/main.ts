@@ -56,9 +56,9 @@ import { createWorkers } from "./io/workers/create-workers.ts";
 import { liveView } from "./wiring/live-view.ts";
 import { Node } from "./wiring/node.ts";
 import type { ServedNode } from "../ports/served-node.ts";
-import { Directory } from "./store/directory.ts";
-import { salvageDatabase } from "./resync/salvage.ts";
-import { PEER_REPORTS_MS_MAX } from "./resync/resync.ts";
+import { Directory } from "./replica/store/directory.ts";
+import { salvageDatabase } from "./cluster/resync/salvage.ts";
+import { PEER_REPORTS_MS_MAX } from "./cluster/resync/resync.ts";
 import { ClusterUsers } from "./io/http/access/cluster-users.ts";
 import { createSeeder, readInitialUsers } from "./io/http/access/initial-users.ts";
 

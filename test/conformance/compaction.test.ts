@@ -4,7 +4,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { utf8 } from "../../src/core/encoding/bytes.ts";
-import { SPANNING_WRITES } from "../../src/node/compaction/local-compaction.ts";
+import { SPANNING_WRITES } from "../../src/node/maintenance/compaction/local-compaction.ts";
 import { readGarbage } from "../../src/node/io/level/garbage-file.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import { VirtualTime } from "../../src/simulation/adapters/virtual-clock.ts";

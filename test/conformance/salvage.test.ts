@@ -20,10 +20,10 @@ import { systemClock } from "../../src/node/io/system-clock.ts";
 import {
   SEPARATED_BYTES_MIN,
   ValueSeparatingStorage,
-} from "../../src/node/store/values/value-separation.ts";
-import { Directory } from "../../src/node/store/directory.ts";
-import { salvageDatabase } from "../../src/node/resync/salvage.ts";
-import { LOSS_KEY } from "../../src/node/resync/sole-copies.ts";
+} from "../../src/node/replica/store/values/value-separation.ts";
+import { Directory } from "../../src/node/replica/store/directory.ts";
+import { salvageDatabase } from "../../src/node/cluster/resync/salvage.ts";
+import { LOSS_KEY } from "../../src/node/cluster/resync/sole-copies.ts";
 import { MemoryDisk } from "../../src/simulation/adapters/memory-storage.ts";
 import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
 import { SeededRng } from "../../src/simulation/adapters/seeded-rng.ts";

@@ -17,7 +17,7 @@ import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import {
   SEPARATED_BYTES_MIN,
   ValueSeparatingStorage,
-} from "../../src/node/store/values/value-separation.ts";
+} from "../../src/node/replica/store/values/value-separation.ts";
 import {
   storageErrorKind,
   type ScanRange,

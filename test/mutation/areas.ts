@@ -10,7 +10,7 @@ export interface Area {
 export const AREAS: readonly Area[] = [
   {
     name: "mirrors",
-    sources: ["core/mirror/", "coordinator/mirror/", "node/mirror/", "node/io/mirror/"],
+    sources: ["core/mirror/", "coordinator/mirror/", "node/maintenance/mirror/", "node/io/mirror/"],
     tests: [
       "unit/node/mirror/",
       "unit/io/mirror-link",
@@ -24,13 +24,13 @@ export const AREAS: readonly Area[] = [
       "core/merkle/",
       "core/resync/copy-progress.ts",
       "core/resync/source-cursors.ts",
-      "node/convergence/",
-      "node/repair/record-puller.ts",
-      "node/repair/tree-",
+      "node/maintenance/convergence/",
+      "node/maintenance/repair/record-puller.ts",
+      "node/maintenance/repair/tree-",
       "node/background/",
-      "node/resumable-scan.ts",
-      "node/resync/transfer-pace.ts",
-      "node/store/trees/",
+      "node/maintenance/resumable-scan.ts",
+      "node/cluster/resync/transfer-pace.ts",
+      "node/replica/store/trees/",
     ],
     tests: [
       "unit/node/repair/tree-",
@@ -77,8 +77,8 @@ export const AREAS: readonly Area[] = [
       "node/io/level/range-compactor.ts",
       "node/io/level/split-range.ts",
       "node/io/level/write-throttle.ts",
-      "node/store/quotas/",
-      "node/usage/quota-counter.ts",
+      "node/replica/store/quotas/",
+      "node/maintenance/usage/quota-counter.ts",
     ],
     tests: [
       "unit/io/level/",

@@ -24,7 +24,7 @@ import { isFinal } from "./finalisation.ts";
 
 // How a rebalance changes the cluster configuration. An operator's plan (members that join, leave or are dead, new
 // zones and weights, a new N) is stored as the layout's `transfer`. All functions are pure;
-// `node/transfer/transfers.ts` decides when to advance.
+// `node/maintenance/transfer/transfers.ts` decides when to advance.
 //
 //     function     resulting stage
 //     `planned`    "planned": joining members connect, but no partition has moved

@@ -9,7 +9,7 @@ import type { Member } from "./member.ts";
 
 // The voters of a cluster configuration: the members whose majority decides the next one by Paxos. A vote belongs to a
 // data directory, not to a node id, because a node that has lost its disk has also lost its promises. This file has the
-// rules for counting votes and for changing the voters; `node/cluster-config/voter-enrolment.ts` proposes the changes.
+// rules for counting votes and for changing the voters; `node/cluster/config/voter-enrolment.ts` proposes the changes.
 //
 // `ClusterConfig.voters` maps each voter to the id of its data directory. It is undefined while release 0.2.0, which
 // has no Paxos, may still be running; every member must then store each change. A function that returns a configuration

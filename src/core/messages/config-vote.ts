@@ -2,7 +2,7 @@ import { fieldsOf, textIn } from "../encoding/json-fields.ts";
 import { isNodeId, type NodeId } from "../ids.ts";
 
 // The messages of single-decree Paxos, by which the voters of one cluster configuration decide the next one
-// (`node/cluster-config/majority-changes.ts`). They travel as JSON, so the field names are part of the wire format.
+// (`node/cluster/config/majority-changes.ts`). They travel as JSON, so the field names are part of the wire format.
 // `document` is a configuration as JSON.
 //
 // The voters are the Paxos acceptors. The configuration lists each with the id of its data directory, because a member

@@ -136,7 +136,7 @@ import {
 // Every request that one node can send to another, in one table. To add a request:
 //
 // 1. Add a row to `REQUESTS`. Its types, its encoding and the checks that a receiver applies all follow from the row.
-// 2. Add its handler: in `node/peers/replica-handlers.ts` if it concerns keys, and otherwise in `node/wiring/peering.ts`.
+// 2. Add its handler: in `node/cluster/peers/replica-handlers.ts` if it concerns keys, and otherwise in `node/wiring/peering.ts`.
 // 3. The previous release does not know the request, so send it only with a feature of `releases/features.ts`.
 //
 // `envelope.ts` shows where the tag and the body stand on the wire.
@@ -150,7 +150,7 @@ interface Row<Q, R> {
   readonly encode?: (writer: ByteWriter, request: Q) => void;
   readonly response: ResponseCodec<Q, R>;
   /**
-   * The buckets whose records the request reads or writes. With them, `node/peers/removal-fence.ts` keeps a request for
+   * The buckets whose records the request reads or writes. With them, `node/cluster/peers/removal-fence.ts` keeps a request for
    * a removed bucket away from a new one of the same name. `any`: the request does not say which buckets it reaches.
    */
   readonly buckets: "none" | "any" | ((request: Q) => readonly BucketName[]);

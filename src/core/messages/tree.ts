@@ -9,7 +9,7 @@ import { decodeKey, encodeKey } from "./key-group.ts";
 import { decodeFailure, encodeFailure, RESPONSE_OK } from "./response.ts";
 
 // The messages of a tree exchange, in which a member compares its Merkle trees with a peer's to find the writes that it
-// has missed (`node/repair/tree-exchange.ts`). Each bucket has one tree in each partition. The member descends only
+// has missed (`node/maintenance/repair/tree-exchange.ts`). Each bucket has one tree in each partition. The member descends only
 // where hashes differ: from the partitions, to the buckets of one partition, to the leaves of one tree, to their keys.
 //
 // The layouts, with sizes in bytes. A request starts with a byte for its kind, and a response with a status byte.

@@ -4,7 +4,7 @@ import { isReceiving, type Mirror } from "./mirror.ts";
 import type { SiteState } from "./site-messages.ts";
 import { arePaired, enterPhase } from "./transitions.ts";
 
-// What a mirror does after `node/mirror/restore-check.ts` has found that this whole site (one of the mirror's two
+// What a mirror does after `node/maintenance/mirror/restore-check.ts` has found that this whole site (one of the mirror's two
 // clusters) was restored from older data directories. A target, the read-only site, may be able to catch up from its
 // old checkpoint. Otherwise the site becomes read-only until an operator either reseeds it, which replaces its copy
 // with the other site's, or promotes it.

@@ -2,7 +2,7 @@ import type { NodeId } from "../ids.ts";
 import type { DrainReport } from "../messages/heartbeat.ts";
 
 // A rebalance copies or deletes records only after the operations that use earlier layouts have ended, or "drained".
-// This file interprets one member's report of them; `node/transfer/epoch-drain.ts` waits for all members.
+// This file interprets one member's report of them; `node/maintenance/transfer/epoch-drain.ts` waits for all members.
 
 /**
  * Why a node may still run an operation that uses an earlier layout:

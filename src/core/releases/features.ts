@@ -103,7 +103,7 @@ export const FEATURES = {
    * their sender knows, and members report which ones they have purged: `buckets/removals.ts`.
    */
   removals: { since: "0.8.0", sent: "final" },
-  /** The scrub makes all members flush, so that its progress survives restarts: `node/repair/sync-barrier.ts`. */
+  /** The scrub makes all members flush, so that its progress survives restarts: `node/maintenance/repair/sync-barrier.ts`. */
   "sync-barriers": { since: "0.8.0", sent: "final" },
   /** A bucket's `transition` to a new R and W, and reports of the oldest configuration version that operations use. */
   "quorum-transitions": { since: "0.9.0", sent: "final" },
@@ -132,11 +132,11 @@ export const FEATURES = {
   transactions: { since: "0.8.0", sent: "final" },
   /** A register may hold several intents: shared locks, tickets and commit records (`version/strong/intent.ts`). */
   "shared-intents": { since: "0.9.0", sent: "final" },
-  /** Peers remember that a node ran with `--accept-data-loss`: `node/resync/consent.ts`. */
+  /** Peers remember that a node ran with `--accept-data-loss`: `node/cluster/resync/consent.ts`. */
   "single-consent": { since: "0.9.0", sent: "known" },
   /** A put keeps its key's expiry: `keepTtl` in `messages/sequencer.ts`. */
   "keep-ttl": { since: "0.9.0", sent: "final" },
-  /** Members report the keys that transactions use during a backup: `node/store/indexes/intent-log.ts`. */
+  /** Members report the keys that transactions use during a backup: `node/replica/store/indexes/intent-log.ts`. */
   "intent-logs": { since: "0.9.0", sent: "known" },
   /** The cluster configuration may hold users: `access/stored-users.ts`. */
   users: { since: "0.9.0", sent: "final" },

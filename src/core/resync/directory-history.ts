@@ -44,7 +44,7 @@ export function updatedHistory(
   return hasAdvanced ? { ...known, startEpoch, position } : known;
 }
 
-/** Whether the directory never left its probation (`node/resync/probation.ts`), and so has acknowledged nothing. */
+/** Whether the directory never left its probation (`node/cluster/resync/probation.ts`), and so has acknowledged nothing. */
 export function isUnused({ position, succeeded }: RememberedDirectory): boolean {
   return position === 0 && succeeded === undefined;
 }

@@ -13,7 +13,7 @@ interface NextPage {
 
 /**
  * Decides which page a node requests next while it copies a key range from several other replicas, its sources
- * (`node/resync/copier.ts`). Any one source may have missed a write, so each is read completely, with its own cursor.
+ * (`node/cluster/resync/copier.ts`). Any one source may have missed a write, so each is read completely, with its own cursor.
  *
  * The source that is furthest behind goes next, which saves traffic. Say that n1 has just sent the keys a to f. n2 is
  * then asked for the keys through f, and is given the digest of n1's page. If its own page is the same, it responds

@@ -10,7 +10,7 @@ import type { KvRecord } from "../version/record.ts";
 import { quorumsInUse } from "../buckets/quorum-transition.ts";
 
 // Decides from which other replicas, its sources, a node must copy a partition: in a resync, after its data directory
-// has lost data, or in an inbound transfer, when a rebalance makes it a replica. `node/resync/copier.ts` does the
+// has lost data, or in an inbound transfer, when a rebalance makes it a replica. `node/cluster/resync/copier.ts` does the
 // copying.
 //
 // What must hold: the sources that were copied together have every acknowledged write. An acknowledged write is on W of

@@ -8,7 +8,7 @@ import type { Version } from "../version/version.ts";
 import { isLease } from "../version/strong/lease.ts";
 
 // The arithmetic of bucket quotas: what a record counts for, and how a bucket's size is estimated. Each member keeps a
-// sum per partition (`node/usage/quota-counter.ts`), and a coordinator combines the members' sums. A full bucket
+// sum per partition (`node/maintenance/usage/quota-counter.ts`), and a coordinator combines the members' sums. A full bucket
 // rejects writes that add bytes, except for a small allowance of leases (the keys of locks, elections and
 // registrations), because a client may have to take a lock before it can delete.
 

@@ -154,7 +154,7 @@ function limitProblems(mirror: MirrorStatus): readonly Problem[] {
   return problems;
 }
 
-/** Follows `#mustDetach` in `node/mirror/mirror-worker.ts`. */
+/** Follows `#mustDetach` in `node/maintenance/mirror/mirror-worker.ts`. */
 function retentionAdvice({ state }: MirrorStatus): string {
   const risk = "so its tombstones can exceed the limit and fill the disk";
 

@@ -1,5 +1,5 @@
 import type { Instant } from "../../ports/clock.ts";
-import { SerialQueue } from "../serial-queue.ts";
+import { SerialQueue } from "./serial-queue.ts";
 import type { ClientLoad } from "./client-load.ts";
 import type { Worker } from "./worker.ts";
 import { TokenBucket } from "../../core/limits/token-bucket.ts";

@@ -5,7 +5,7 @@ import { justBelow } from "../../core/listing/key-range.ts";
 import { partitionOfRecordKey } from "../../core/record-key.ts";
 import { isLive } from "../../core/version/view.ts";
 import type { ScanRange } from "../../ports/storage.ts";
-import type { WriteObserver, WrittenRecord } from "../store/record-cache.ts";
+import type { WriteObserver, WrittenRecord } from "./store/record-cache.ts";
 
 // Lets listings skip dead records: tombstones and expired values, which stay in storage until they are collected. For
 // example, a client uses its keys as a queue, and has deleted jobs 1 to 9,000. Each listing of the next job would first

@@ -16,7 +16,7 @@ import type { Instant } from "../../ports/clock.ts";
 import { DAMAGED, KeyFinder, type FoundKeys } from "./key-finder.ts";
 import { isHeavy, LiveFinder } from "./live-finder.ts";
 import { MetadataReader } from "./metadata-reader.ts";
-import { NEWER } from "../store/stored-records.ts";
+import { NEWER } from "./store/stored-records.ts";
 import type { ReplicaModules } from "./replica-modules.ts";
 
 /** The concurrency limit for scans (all listings but range reads), and how many more may be queued. */

@@ -20,9 +20,9 @@ import type { MetadataStorage, ScanRange, StoragePage } from "../../ports/storag
 import { DeadRuns, type DeadScan } from "./dead-runs.ts";
 import { DAMAGED, type KeyQuery } from "./key-finder.ts";
 import { ReadAhead } from "./read-ahead.ts";
-import type { Quarantine } from "../store/quarantine.ts";
-import type { ReadTickets, RecordCache } from "../store/record-cache.ts";
-import { NEWER, type StoredRecords } from "../store/stored-records.ts";
+import type { Quarantine } from "./store/quarantine.ts";
+import type { ReadTickets, RecordCache } from "./store/record-cache.ts";
+import { NEWER, type StoredRecords } from "./store/stored-records.ts";
 
 /** The records, including dead (deleted or expired) ones, that a page should scan. A probe gets its share of them. */
 const PAGE_RECORDS_MAX = 32 * 1024;

@@ -11,7 +11,7 @@ import { PARTITION_COUNT } from "../../core/partition.ts";
 import { recordKey } from "../../core/record-key.ts";
 import type { Instant } from "../../ports/clock.ts";
 import { MetadataReader, type MetadataResult } from "./metadata-reader.ts";
-import type { BucketLog } from "../store/change-log.ts";
+import type { BucketLog } from "./store/change-log.ts";
 import type { ReplicaModules } from "./replica-modules.ts";
 
 /** The size of one log read, and the reads allowed for one response: few keys may match the requested key prefix. */

@@ -2,7 +2,7 @@ import { latin1Text } from "../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Instant } from "../../ports/clock.ts";
-import type { ReadTicket } from "../store/record-cache.ts";
+import type { ReadTicket } from "./store/record-cache.ts";
 import type { ReplicaModules } from "./replica-modules.ts";
 
 /** The size limit of the cache. */

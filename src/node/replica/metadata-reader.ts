@@ -1,8 +1,8 @@
 import type { RecordKey } from "../../core/record-key.ts";
 import { metadataOf, MetadataRecord, valueBytesOf } from "../../core/version/metadata-record.ts";
 import { MetadataCache, type CachedMetadata } from "./metadata-cache.ts";
-import type { KnownRecord } from "../store/record-cache.ts";
-import type { Stored } from "../store/stored-records.ts";
+import type { KnownRecord } from "./store/record-cache.ts";
+import type { Stored } from "./store/stored-records.ts";
 import type { ReplicaModules } from "./replica-modules.ts";
 
 /** The byte limit of one read, estimated from the records read just before. */

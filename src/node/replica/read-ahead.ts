@@ -1,7 +1,7 @@
 import { compareBytes } from "../../core/encoding/bytes.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { MetadataStorage, ScanBounds, ScanRange, StoragePage } from "../../ports/storage.ts";
-import type { ReadTicket, RecordCache } from "../store/record-cache.ts";
+import type { ReadTicket, RecordCache } from "./store/record-cache.ts";
 
 // A read-ahead cache for listings. Keys are spread by hash, so a page of a listing takes only about four records from
 // each partition, and opening an iterator costs far more than reading them. So a scan reads further than its page

@@ -2,8 +2,8 @@ import type { ReplicaResponse, OnResponse } from "../../core/response.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
-import type { KnownRecord, ReadTicket } from "../store/record-cache.ts";
-import { KEYS_AT_A_TIME, NEWER, type StoredMetadata } from "../store/stored-records.ts";
+import type { KnownRecord, ReadTicket } from "./store/record-cache.ts";
+import { KEYS_AT_A_TIME, NEWER, type StoredMetadata } from "./store/stored-records.ts";
 import type { ReplicaModules } from "./replica-modules.ts";
 
 export interface KeyRead {

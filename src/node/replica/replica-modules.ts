@@ -2,9 +2,9 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import type { Directory } from "../store/directory.ts";
-import type { LeaseTimers } from "../store/leases/lease-timers.ts";
-import type { StoreRecords } from "../store/store.ts";
+import type { Directory } from "./store/directory.ts";
+import type { LeaseTimers } from "./store/leases/lease-timers.ts";
+import type { StoreRecords } from "./store/store.ts";
 import type { EvictedWrites } from "../../ports/write-history.ts";
 import type { BucketName } from "../../core/ids.ts";
 

@@ -42,7 +42,7 @@ import type { Span } from "../../ports/tracing.ts";
 import { LogReader } from "./log-reader.ts";
 import { Lister } from "./lister.ts";
 import { ReadQueue, type KeyRead } from "./read-queue.ts";
-import type { KnownRecord } from "../store/record-cache.ts";
+import type { KnownRecord } from "./store/record-cache.ts";
 import type { HistoryReport } from "../../core/attempts/attempt.ts";
 import { AttemptLog } from "./attempt-log.ts";
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";

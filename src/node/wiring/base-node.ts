@@ -6,15 +6,15 @@ import type { MemberView } from "../../ports/node-view.ts";
 import type { Operations } from "../../ports/operations.ts";
 import type { ClusterParts, Environment } from "./common-parts.ts";
 import type { Coordination } from "./coordination.ts";
-import type { ConfigChanges } from "../cluster-config/config-changes.ts";
-import { JoinCheck } from "../cluster-config/join-check.ts";
-import type { BucketPurger } from "../cluster-config/bucket-purger.ts";
-import { createWhenReleased } from "../cluster-config/removed-bucket-names.ts";
-import type { Reports } from "../peers/reports.ts";
+import type { ConfigChanges } from "../cluster/config/config-changes.ts";
+import { JoinCheck } from "../cluster/config/join-check.ts";
+import type { BucketPurger } from "../cluster/config/bucket-purger.ts";
+import { createWhenReleased } from "../cluster/config/removed-bucket-names.ts";
+import type { Reports } from "../cluster/peers/reports.ts";
 import type { Mirrors } from "../../ports/mirrors.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { ClusterPause } from "../pause/cluster-pause.ts";
-import type { PauseMember } from "../pause/pause-member.ts";
+import { ClusterPause } from "../maintenance/pause/cluster-pause.ts";
+import type { PauseMember } from "../maintenance/pause/pause-member.ts";
 
 /** How long `sourcesChecked` waits for a majority to confirm that this node's configuration is current. */
 const CONFIRMATION_MS_MAX = 2_000;

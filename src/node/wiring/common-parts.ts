@@ -13,16 +13,16 @@ import type { Rng } from "../../ports/rng.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Transport } from "../../ports/transport.ts";
 import { Coordination, type CoordinationOptions } from "./coordination.ts";
-import { ConfigClient } from "../cluster-config/config-client.ts";
-import { ConfigManager } from "../cluster-config/config-manager.ts";
-import type { TombstoneGc } from "../tombstone-gc/tombstone-gc.ts";
-import type { Coordinators } from "../membership/coordinators.ts";
-import { Membership, type MembershipOptions } from "../membership/membership.ts";
-import { SourceCheck } from "../mirror/source-check.ts";
-import { Reports } from "../peers/reports.ts";
-import { CurrentConfig } from "../store/current-config.ts";
-import type { Store } from "../store/store.ts";
-import { measureBucket, type MeasureModules } from "../usage/measure-bucket.ts";
+import { ConfigClient } from "../cluster/config/config-client.ts";
+import { ConfigManager } from "../cluster/config/config-manager.ts";
+import type { TombstoneGc } from "../maintenance/tombstone-gc/tombstone-gc.ts";
+import type { Coordinators } from "../cluster/membership/coordinators.ts";
+import { Membership, type MembershipOptions } from "../cluster/membership/membership.ts";
+import { SourceCheck } from "../maintenance/mirror/source-check.ts";
+import { Reports } from "../cluster/peers/reports.ts";
+import { CurrentConfig } from "../replica/store/current-config.ts";
+import type { Store } from "../replica/store/store.ts";
+import { measureBucket, type MeasureModules } from "../maintenance/usage/measure-bucket.ts";
 import type { MirrorLink } from "../../ports/mirrors.ts";
 
 // The wiring that members (node.ts) and coordinator-only nodes (coordinator-node.ts) have in common.

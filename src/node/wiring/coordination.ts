@@ -13,7 +13,7 @@ import { tokenIdentityOf } from "../../core/layout/finalisation.ts";
 import { CursorTokens } from "../../core/listing/cursor-tokens.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { SessionTokens } from "../../core/session/session-tokens.ts";
-import type { TombstoneGc } from "../tombstone-gc/tombstone-gc.ts";
+import type { TombstoneGc } from "../maintenance/tombstone-gc/tombstone-gc.ts";
 import { bucketWatermark, keyWatermark, mirrorOfKey } from "../../core/mirror/mirror.ts";
 
 export interface CoordinationOptions extends CoordinatorOptions {

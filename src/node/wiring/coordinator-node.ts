@@ -20,21 +20,21 @@ import {
   type Environment,
 } from "./common-parts.ts";
 import type { CoordinationOptions } from "./coordination.ts";
-import { ForwardedChanges } from "../cluster-config/forwarded-changes.ts";
-import { PeerWatermarks } from "../tombstone-gc/peer-watermarks.ts";
-import { CoordinatorHeartbeat } from "../membership/coordinator-heartbeat.ts";
-import type { MembershipOptions } from "../membership/membership.ts";
-import { MemberReplicas } from "../peers/member-replicas.ts";
-import { MissedWritesReporter } from "../repair/missed-writes.ts";
+import { ForwardedChanges } from "../cluster/config/forwarded-changes.ts";
+import { PeerWatermarks } from "../maintenance/tombstone-gc/peer-watermarks.ts";
+import { CoordinatorHeartbeat } from "../cluster/membership/coordinator-heartbeat.ts";
+import type { MembershipOptions } from "../cluster/membership/membership.ts";
+import { MemberReplicas } from "../cluster/peers/member-replicas.ts";
+import { MissedWritesReporter } from "../maintenance/repair/missed-writes.ts";
 import type { ServedNode } from "../../ports/served-node.ts";
-import { createTemporaryActor, TimestampLease } from "../store/timestamp-lease.ts";
-import { UsageReports } from "../usage/usage-reports.ts";
+import { createTemporaryActor, TimestampLease } from "../replica/store/timestamp-lease.ts";
+import { UsageReports } from "../maintenance/usage/usage-reports.ts";
 import type { UsageResponse } from "../../core/usage/cluster-usage.ts";
 import type { CompactionAction, CompactionStatus } from "../../core/compaction.ts";
-import { collectCompaction } from "../compaction/compaction-reports.ts";
+import { collectCompaction } from "../maintenance/compaction/compaction-reports.ts";
 import type { ConvergenceAction, RepairStatus } from "../../core/convergence.ts";
-import { collectConvergence } from "../convergence/convergence-reports.ts";
-import { MirrorService } from "../mirror/mirror-service.ts";
+import { collectConvergence } from "../maintenance/convergence/convergence-reports.ts";
+import { MirrorService } from "../maintenance/mirror/mirror-service.ts";
 import { mirrorModulesOf } from "./mirroring.ts";
 
 /**

@@ -4,21 +4,21 @@ import type { Mirror } from "../../core/mirror/mirror.ts";
 import { highest } from "../../core/mirror/transitions.ts";
 import type { BaseNodeParts } from "./base-node.ts";
 import type { Maintenance, MaintenanceOptions } from "./maintenance.ts";
-import { LocalSite } from "../mirror/local-site.ts";
-import { MirrorMember } from "../mirror/mirror-member.ts";
-import { MirrorService } from "../mirror/mirror-service.ts";
-import { MirrorWorker } from "../mirror/mirror-worker.ts";
-import { PeerSite } from "../mirror/peer-site.ts";
+import { LocalSite } from "../maintenance/mirror/local-site.ts";
+import { MirrorMember } from "../maintenance/mirror/mirror-member.ts";
+import { MirrorService } from "../maintenance/mirror/mirror-service.ts";
+import { MirrorWorker } from "../maintenance/mirror/mirror-worker.ts";
+import { PeerSite } from "../maintenance/mirror/peer-site.ts";
 import type { Ownership } from "./ownership.ts";
-import type { Store } from "../store/store.ts";
-import type { TimestampLease } from "../store/timestamp-lease.ts";
+import type { Store } from "../replica/store/store.ts";
+import type { TimestampLease } from "../replica/store/timestamp-lease.ts";
 import type { Hedging } from "../../coordinator/rounds/hedging.ts";
 import type { LocalSequencer } from "../../coordinator/sequencing/local-sequencer.ts";
 import type { Replicas } from "../../ports/replicas.ts";
-import { requestPeer } from "../request-peer.ts";
-import type { MirrorModules, MirrorWorkerModules } from "../mirror/modules.ts";
-import { checkMirroredReplicas } from "../mirror/replica-limit.ts";
-import type { ConfigChanges } from "../cluster-config/config-changes.ts";
+import { requestPeer } from "../cluster/request-peer.ts";
+import type { MirrorModules, MirrorWorkerModules } from "../maintenance/mirror/modules.ts";
+import { checkMirroredReplicas } from "../maintenance/mirror/replica-limit.ts";
+import type { ConfigChanges } from "../cluster/config/config-changes.ts";
 
 // A mirror replicates a bucket between two clusters, its sites. This file wires the classes that run mirrors.
 

@@ -18,38 +18,38 @@ import {
   type Environment,
 } from "./common-parts.ts";
 import type { Coordination, CoordinationOptions } from "./coordination.ts";
-import { Ballots } from "../cluster-config/ballots.ts";
-import { ConfigChanges } from "../cluster-config/config-changes.ts";
-import { MajorityChanges } from "../cluster-config/majority-changes.ts";
+import { Ballots } from "../cluster/config/ballots.ts";
+import { ConfigChanges } from "../cluster/config/config-changes.ts";
+import { MajorityChanges } from "../cluster/config/majority-changes.ts";
 import { Ownership, type OwnershipOptions } from "./ownership.ts";
-import { Coordinators } from "../membership/coordinators.ts";
-import { announceLeave } from "../membership/coordinator-heartbeat.ts";
-import type { MembershipOptions } from "../membership/membership.ts";
-import { PauseMember } from "../pause/pause-member.ts";
+import { Coordinators } from "../cluster/membership/coordinators.ts";
+import { announceLeave } from "../cluster/membership/coordinator-heartbeat.ts";
+import type { MembershipOptions } from "../cluster/membership/membership.ts";
+import { PauseMember } from "../maintenance/pause/pause-member.ts";
 import { Peering, type PeeringOptions } from "./peering.ts";
-import { Handshakes } from "../peers/handshakes.ts";
-import { MemberReplicas } from "../peers/member-replicas.ts";
+import { Handshakes } from "../cluster/peers/handshakes.ts";
+import { MemberReplicas } from "../cluster/peers/member-replicas.ts";
 import { Replica } from "../replica/replica.ts";
-import { firstEntries } from "../resync/resync-state.ts";
+import { firstEntries } from "../cluster/resync/resync-state.ts";
 import type { MemberStatus, ServedNode } from "../../ports/served-node.ts";
 import { StateGauges } from "./state-gauges.ts";
-import { Directory } from "../store/directory.ts";
-import { TimestampLease } from "../store/timestamp-lease.ts";
-import { Store, type StoreOptions } from "../store/store.ts";
-import { isMember } from "../store/stored-config.ts";
+import { Directory } from "../replica/store/directory.ts";
+import { TimestampLease } from "../replica/store/timestamp-lease.ts";
+import { Store, type StoreOptions } from "../replica/store/store.ts";
+import { isMember } from "../replica/store/stored-config.ts";
 import { Maintenance, type MaintenanceOptions } from "./maintenance.ts";
-import { UsageReports } from "../usage/usage-reports.ts";
+import { UsageReports } from "../maintenance/usage/usage-reports.ts";
 import {
   INCREMENT_WINDOW_MAX,
   type WindowLimits,
 } from "../../core/version/strong/increment-window.ts";
 import type { UsageResponse } from "../../core/usage/cluster-usage.ts";
 import type { CompactionAction, CompactionStatus } from "../../core/compaction.ts";
-import { collectCompaction } from "../compaction/compaction-reports.ts";
+import { collectCompaction } from "../maintenance/compaction/compaction-reports.ts";
 import type { ConvergenceAction, RepairStatus } from "../../core/convergence.ts";
 import { STUCK_INTENT_MS } from "../../core/version/strong/intent.ts";
-import { collectConvergence } from "../convergence/convergence-reports.ts";
-import { QuotaCounter } from "../usage/quota-counter.ts";
+import { collectConvergence } from "../maintenance/convergence/convergence-reports.ts";
+import { QuotaCounter } from "../maintenance/usage/quota-counter.ts";
 import { Mirroring } from "./mirroring.ts";
 
 export interface NodeOptions

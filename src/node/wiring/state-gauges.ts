@@ -4,9 +4,9 @@ import { partitionHealth } from "../../core/layout/partition-health.ts";
 import { partitionsOf } from "../../core/resync/sources.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Ownership } from "./ownership.ts";
-import type { Membership } from "../membership/membership.ts";
+import type { Membership } from "../cluster/membership/membership.ts";
 import type { Replica } from "../replica/replica.ts";
-import type { Store } from "../store/store.ts";
+import type { Store } from "../replica/store/store.ts";
 
 interface StateGaugesModules {
   readonly clusterConfig: () => ClusterConfig;

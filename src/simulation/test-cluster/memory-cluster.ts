@@ -7,7 +7,7 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { finaliseChange } from "../../core/layout/finalisation.ts";
 import { systemRng } from "../../node/io/system-rng.ts";
 import type { Node } from "../../node/wiring/node.ts";
-import { PEER_REPORTS_MS_MAX } from "../../node/resync/resync.ts";
+import { PEER_REPORTS_MS_MAX } from "../../node/cluster/resync/resync.ts";
 import { clusterConfigOf } from "../founders.ts";
 import { InProcessNetwork } from "../adapters/in-process-network.ts";
 import { MemoryNode, type World } from "./memory-node.ts";

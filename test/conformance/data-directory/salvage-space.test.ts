@@ -14,15 +14,15 @@ import { join } from "node:path";
 import { beforeEach, expect, test } from "vitest";
 import { hex, latin1Text } from "../../../src/core/encoding/bytes.ts";
 import { markForSalvage, openDatabase } from "../../../src/node/io/level/database.ts";
-import { LOSS_KEY } from "../../../src/node/resync/sole-copies.ts";
+import { LOSS_KEY } from "../../../src/node/cluster/resync/sole-copies.ts";
 import { KvError } from "../../../src/core/errors.ts";
 import { LevelStorage } from "../../../src/node/io/level/level-storage.ts";
 import { neededBytes } from "../../../src/node/io/level/salvage-space.ts";
-import { salvageDatabase } from "../../../src/node/resync/salvage.ts";
+import { salvageDatabase } from "../../../src/node/cluster/resync/salvage.ts";
 import {
   ValueSeparatingStorage,
   SEPARATED_BYTES_MIN,
-} from "../../../src/node/store/values/value-separation.ts";
+} from "../../../src/node/replica/store/values/value-separation.ts";
 import { StorageError, type Storage, type StorageReader } from "../../../src/ports/storage.ts";
 import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";

@@ -1,4 +1,4 @@
-import { PEER_REPORTS_MS_MAX } from "../../../src/node/resync/resync.ts";
+import { PEER_REPORTS_MS_MAX } from "../../../src/node/cluster/resync/resync.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 

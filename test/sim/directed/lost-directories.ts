@@ -1,4 +1,4 @@
-import { salvageDatabase } from "../../../src/node/resync/salvage.ts";
+import { salvageDatabase } from "../../../src/node/cluster/resync/salvage.ts";
 import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
 import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";

@@ -1,5 +1,5 @@
 import { writeIdOf, type VirtualClusterOptions } from "../../support/virtual/virtual-cluster.ts";
-import { metaKey } from "../../../src/node/store/meta.ts";
+import { metaKey } from "../../../src/node/replica/store/meta.ts";
 import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valuesIn } from "./stage.ts";

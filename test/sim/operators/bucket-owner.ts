@@ -9,7 +9,7 @@ import { KvError } from "../../../src/core/errors.ts";
 import { parseBucketName } from "../../../src/core/ids.ts";
 import type { BucketChange } from "../../../src/core/layout/bucket-change.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
-import { CHANGE_MS_MAX } from "../../../src/node/cluster-config/config-changes.ts";
+import { CHANGE_MS_MAX } from "../../../src/node/cluster/config/config-changes.ts";
 import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import {
   changesQuorums,

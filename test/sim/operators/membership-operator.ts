@@ -1,7 +1,7 @@
 import { KvError } from "../../../src/core/errors.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { changeJson, type ConfigChange } from "../../../src/core/layout/config-change.ts";
-import { CHANGE_MS_MAX } from "../../../src/node/cluster-config/config-changes.ts";
+import { CHANGE_MS_MAX } from "../../../src/node/cluster/config/config-changes.ts";
 import type { ServedNode } from "../../../src/ports/served-node.ts";
 import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { mayLoseADisk } from "../nemesis/nemesis.ts";

@@ -1,9 +1,9 @@
 import type { NodeId } from "../../../src/core/ids.ts";
 import { fieldsOf } from "../../../src/core/encoding/json-fields.ts";
 import { FORMAT_RELEASE } from "../../../src/core/releases/features.ts";
-import { metaKey, decodeMeta } from "../../../src/node/store/meta.ts";
-import { isDirectoryState } from "../../../src/node/resync/directory-state.ts";
-import { peerKey } from "../../../src/node/resync/peer-directories.ts";
+import { metaKey, decodeMeta } from "../../../src/node/replica/store/meta.ts";
+import { isDirectoryState } from "../../../src/node/cluster/resync/directory-state.ts";
+import { peerKey } from "../../../src/node/cluster/resync/peer-directories.ts";
 import type { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
 
 const IDENTITY_KEY = metaKey("identity");

@@ -4,7 +4,7 @@ import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { isFinal } from "../../../src/core/layout/finalisation.ts";
 import { FEATURES } from "../../../src/core/releases/features.ts";
 import type { ServedNode } from "../../../src/ports/served-node.ts";
-import { PEER_REPORTS_MS_MAX } from "../../../src/node/resync/resync.ts";
+import { PEER_REPORTS_MS_MAX } from "../../../src/node/cluster/resync/resync.ts";
 import { sleep } from "../../../src/ports/clock.ts";
 import { Machine, type MachineOptions, type Program } from "../../../src/simulation/machine.ts";
 import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";

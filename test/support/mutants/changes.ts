@@ -11,7 +11,7 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
       {
         // Sequence numbers start at the current time, which alone would distinguish most data
         // directories.
-        file: "src/node/store/change-log",
+        file: "src/node/replica/store/change-log",
         find: "const lease = modules.clock.wallMs();",
         replace: "const lease = 0;",
       },
@@ -26,13 +26,13 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
   "copies-not-logged": {
     breaks:
       "records that a replica copies are not logged, even if subscribers have not received them",
-    file: "src/node/store/change-log",
+    file: "src/node/replica/store/change-log",
     find: "if (isCopy && isLww && merged.timestamp <= othersWatermark && mirror?.inbound === undefined)",
     replace: "if (isCopy)",
   },
   "tombstone-collected-before-delivery": {
     breaks: "a tombstone is garbage-collected before subscribers can have received it",
-    file: "src/node/tombstone-gc/sweeper",
+    file: "src/node/maintenance/tombstone-gc/sweeper",
     find: "if (properties?.changesSince === undefined)",
     replace: "if (true)",
   },
@@ -41,7 +41,7 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     seeds: 100,
     workload: "followers",
     checkers: ["followers"],
-    file: "src/node/changes/expiries",
+    file: "src/node/replica/changes/expiries",
     find: 'kind: "expiry", expired, ',
     replace: 'kind: "expiry", expired: [], ',
   },

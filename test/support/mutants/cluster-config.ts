@@ -4,13 +4,13 @@ import type { Mutant } from "./mutant.ts";
 export const CLUSTER_CONFIG: Readonly<Record<string, Mutant>> = {
   "config-decided-by-one-vote": {
     breaks: "a single vote decides the next cluster configuration",
-    file: "src/node/cluster-config/majority-changes",
+    file: "src/node/cluster/config/majority-changes",
     find: "if (votes.granted >= votes.needed)",
     replace: "if (votes.granted >= 1)",
   },
   "removal-fence-off": {
     breaks: "a replica takes a request for a removed bucket as one for the new bucket of that name",
-    file: "src/node/peers/removal-fence",
+    file: "src/node/cluster/peers/removal-fence",
     find: "if (version === config.version && !isSenderStale)",
     replace: "if (true)",
   },
@@ -22,32 +22,32 @@ export const CLUSTER_CONFIG: Readonly<Record<string, Mutant>> = {
   },
   "reused-name-not-purged": {
     breaks: "a rolled-back member adopts a new bucket while it stores records of the old one",
-    file: "src/node/cluster-config/config-manager",
+    file: "src/node/cluster/config/config-manager",
     find: "await this.prepare?.(clusterConfig);",
     replace: ";",
   },
   "accepted-config-ignored": {
     breaks: "a proposer replaces a configuration that may already be decided with its own",
-    file: "src/node/cluster-config/majority-changes",
+    file: "src/node/cluster/config/majority-changes",
     find: "(vote.granted ? (vote.accepted ?? []) : [])",
     replace: "[]",
   },
   "vote-lost-at-restart": {
     breaks: "a restarted member forgets which configuration it had accepted",
-    file: "src/node/cluster-config/ballots",
+    file: "src/node/cluster/config/ballots",
     find: "return new Ballots(modules, entry);",
     replace: "return new Ballots(modules, undefined);",
   },
   "wiped-member-votes": {
     breaks: "a member votes although it has lost the data directory that its vote is bound to",
-    file: "src/node/cluster-config/majority-changes",
+    file: "src/node/cluster/config/majority-changes",
     find: "vote.granted && isVoter(clusterConfig, id, vote)",
     replace: "vote.granted",
   },
   "config-lease-ignored": {
     breaks: "a partitioned node keeps using a configuration that a majority may have replaced",
     checkers: ["regular"],
-    file: "src/node/membership/config-lease",
+    file: "src/node/cluster/membership/config-lease",
     find: "return clock.now() < this.#until.at && clock.wallMs() < this.#until.wallMs;",
     replace: "return true;",
   },
@@ -55,7 +55,7 @@ export const CLUSTER_CONFIG: Readonly<Record<string, Mutant>> = {
     breaks:
       "a change takes effect while members that missed it still use the previous configuration",
     checkers: ["regular"],
-    file: "src/node/cluster-config/majority-changes",
+    file: "src/node/cluster/config/majority-changes",
     find: "while (this.#versionInEffect < clusterConfig.version)",
     replace: "while (false)",
   },

@@ -19,7 +19,7 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     breaks: "a retried increment is applied again once it has left the write-id window",
     seeds: 20,
     checkers: ["counter-order", "counter-retries"],
-    file: "src/node/store/history/write-history",
+    file: "src/node/replica/store/history/write-history",
     find: "for (const evicted of evictedEntries(before, after))",
     replace: "for (const evicted of [])",
   },
@@ -59,12 +59,12 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     seeds: 50,
     first: 5,
     checkers: ["fencing-tokens", "counter-order", "counter-retries"],
-    file: "src/node/tombstone-gc/sweeper",
+    file: "src/node/maintenance/tombstone-gc/sweeper",
     find: "const clusterWatermark = clusterWatermarkNow();",
     replace: "const clusterWatermark = 2048 * this.#modules.clock.wallMs();",
     also: [
       {
-        file: "src/node/tombstone-gc/sweeper",
+        file: "src/node/maintenance/tombstone-gc/sweeper",
         find: "everyMs: options.forgetAfterMs / 2",
         replace: "everyMs: 100",
       },
@@ -89,7 +89,7 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     replace: 'return "requested"',
     also: [
       {
-        file: "src/node/store/leases/lease-timers",
+        file: "src/node/replica/store/leases/lease-timers",
         find: "table === this.#tables.requested ? 0 : wallMs + slackMs",
         replace: "wallMs + slackMs",
       },

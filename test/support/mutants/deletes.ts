@@ -32,7 +32,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     first: 20,
     workload: "forgetting",
     checkers: TOMBSTONE_CHECKERS,
-    file: "src/node/tombstone-gc/sweeper",
+    file: "src/node/maintenance/tombstone-gc/sweeper",
     find: "const clusterWatermark = clusterWatermarkNow();",
     replace:
       "const clusterWatermark = 2048 * (this.#modules.clock.wallMs() - this.#options.forgetAfterMs);",
@@ -46,7 +46,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   "resync-keeps-deleted-keys": {
     breaks: "a rolled-back data directory resurrects deleted keys",
     checkers: TOMBSTONE_CHECKERS,
-    file: "src/node/resync/local-only-keys",
+    file: "src/node/cluster/resync/local-only-keys",
     find: "if (highestFence() === NO_TIMESTAMP && !mayHaveReusedName)",
     replace: "if (true)",
   },
@@ -74,7 +74,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   },
   "registers-not-compared": {
     breaks: "the GC watermark passes a register whose replicas differ",
-    file: "src/node/repair/scrub",
+    file: "src/node/maintenance/repair/scrub",
     find: "properties.n > 1",
     replace: 'properties.n > 1 && properties.mode === "lww"',
   },
@@ -86,13 +86,13 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   },
   "resync-keeps-collected-register": {
     breaks: "a rolled-back data directory resurrects a deleted strong key",
-    file: "src/node/resync/local-only-keys",
+    file: "src/node/cluster/resync/local-only-keys",
     find: "if (mode === undefined)",
     replace: 'if (mode !== "lww")',
   },
   "promise-hides-collected-register": {
     breaks: "a resync takes a source's empty register for proof that the key was not collected",
-    file: "src/node/resync/local-only-keys",
+    file: "src/node/cluster/resync/local-only-keys",
     find: "!isEmptyRegister(remote, highestFence())",
     replace: "true",
   },
@@ -118,20 +118,20 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   "resync-keeps-collected-siblings": {
     breaks: "a rolled-back data directory brings back a collected siblings key",
     checkers: ["false-siblings"],
-    file: "src/node/resync/local-only-keys",
+    file: "src/node/cluster/resync/local-only-keys",
     find: "yield { key, correction }",
     replace: "continue",
   },
   "resync-trusts-rewritten-key": {
     breaks: "a resync keeps the superseded values of a siblings key that its sources also have",
     checkers: ["false-siblings"],
-    file: "src/node/resync/local-only-keys",
+    file: "src/node/cluster/resync/local-only-keys",
     find: "yield { key, correction }",
     replace: "if (remote === undefined) yield { key, correction }",
   },
   "watermark-before-fsync": {
     breaks: "the GC watermark advances past writes that a power loss can undo",
-    file: "src/node/store/commit-queue",
+    file: "src/node/replica/store/commit-queue",
     find: "await this.#modules.storage.flush();",
     replace: "void 0;",
   },

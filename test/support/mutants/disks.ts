@@ -6,7 +6,7 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     breaks: "writes are acknowledged before they are on disk",
     seeds: 50,
     checkers: ["durability", "regular", "monotonic-reads"],
-    file: "src/node/store/batch-durability",
+    file: "src/node/replica/store/batch-durability",
     // Metadata stays durable. Otherwise a power cut could take the bucket with it, and leave nothing to check.
     find: "if (!needsFsync(content))",
     replace: "if (metadata.length === 0)",
@@ -14,14 +14,14 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
   "storage-error-as-refusal": {
     breaks: "a write whose fsync failed is reported as rejected, although a restart may find it",
     checkers: ["outcome-honesty"],
-    file: "src/node/store/commit-queue",
+    file: "src/node/replica/store/commit-queue",
     find: 'const OUTCOME_UNKNOWN = { kind: "unknown", reason: "storage-error" };',
     replace: 'const OUTCOME_UNKNOWN = { kind: "refused", reason: "stopping" };',
   },
   "clock-lease-lost-at-restart": {
     breaks:
       "a restarted node assigns timestamps from its wall clock alone, and may repeat earlier ones",
-    file: "src/node/store/directory",
+    file: "src/node/replica/store/directory",
     find: "const lease = leaseBytes === undefined ? NO_TIMESTAMP : parseLease(leaseBytes);",
     replace: "const lease = NO_TIMESTAMP;",
   },
@@ -35,19 +35,19 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
   "full-disk-not-reopened": {
     breaks: "after a full disk writes are acknowledged behind the torn end of the log",
     checkers: ["durability", "regular", "monotonic-reads", "write-order"],
-    file: "src/node/store/store",
+    file: "src/node/replica/store/store",
     find: "await storage.reopen();",
     replace: "",
   },
   "reads-served-during-resync": {
     breaks: "a wiped node serves reads and timestamp queries before its resync",
-    file: "src/node/resync/resync",
+    file: "src/node/cluster/resync/resync",
     find: "return this.#resyncState.isInSync(partition) && this.hasWaitedForPeers;",
     replace: "return true;",
   },
   "interim-directory-displaces-disk": {
     breaks: "nodes that start without their disks invalidate them, and then wait for each other",
-    file: "src/node/resync/probation",
+    file: "src/node/cluster/resync/probation",
     find: '#stage = "waiting";',
     replace: '#stage = "over";',
     // The cluster never recovers.
@@ -57,13 +57,13 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
   },
   "disk-rollback-undetected": {
     breaks: "the directory history that peers keep of a node is ignored",
-    file: "src/node/resync/resync-state",
+    file: "src/node/cluster/resync/resync-state",
     find: "if (!isRetired && this.#isContradictedBy(remembered))",
     replace: "if (false)",
   },
   "peer-disk-state-lost-at-restart": {
     breaks: "a restarted node forgets what its peers had announced to it",
-    file: "src/node/resync/peer-directories",
+    file: "src/node/cluster/resync/peer-directories",
     find: "if (isDirectoryState(state))",
     replace: "if (false)",
   },
@@ -77,7 +77,7 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
   },
   "salvage-without-resync": {
     breaks: "a salvaged data directory is treated as the original, with nothing missing",
-    file: "src/node/resync/salvage",
+    file: "src/node/cluster/resync/salvage",
     find: "const count = { kept: 0, damaged: 0, gaps: 0 };",
     replace:
       'const count = { kept: 0, damaged: 0, gaps: 0 }; const own = ["identity", "position", "resync"].map(metaKey); const values = await from.getMany(own); await to.batch(own.map((key, i) => ({ key, value: values[i] })), { sync: true });',
@@ -86,21 +86,21 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     breaks:
       "a corrupt record is repaired from replicas that have not yet received its acknowledged writes",
     checkers: ["regular"],
-    file: "src/node/repair/damage-repair",
+    file: "src/node/maintenance/repair/damage-repair",
     find: "retryMs: RETRY_MS }, this.#waitMs)",
     replace: "retryMs: RETRY_MS }, 0)",
   },
   "repair-from-one-replica": {
     breaks: "a corrupt record is replaced by that of a single other replica, even if it is older",
     checkers: ["durability", "regular", "monotonic-reads", "write-order"],
-    file: "src/node/repair/repair-read",
+    file: "src/node/maintenance/repair/repair-read",
     find: "const needed = Math.min(recoveryQuorum({ n, w }), n - 1) + extra;",
     replace: "const needed = 1;",
   },
   "quarantined-record-served": {
     breaks: "later writes to a corrupt record are read as if nothing had been lost",
     checkers: ["regular", "monotonic-reads"],
-    file: "src/node/store/stored-records",
+    file: "src/node/replica/store/stored-records",
     find: 'return { kind: "quarantined", record: stored.record };',
     replace: 'return { kind: "full", record: stored.record };',
   },

@@ -4,14 +4,14 @@ import type { Mutant } from "./mutant.ts";
 export const MEMBERS: Readonly<Record<string, Mutant>> = {
   "clock-guard-off": {
     breaks: "a node coordinates although it knows that its clock is unsafe",
-    file: "src/node/membership/clock-guard",
+    file: "src/node/cluster/membership/clock-guard",
     find: 'throw new KvError("clock-unsafe", this.#problem, { retryAfterMs: RETRY_AFTER_MS });',
     replace: "",
   },
   "epoch-ignored": {
     breaks: "a node serves requests made under another layout, so quorums need not overlap",
     checkers: ["regular"],
-    file: "src/node/peers/peer-server",
+    file: "src/node/cluster/peers/peer-server",
     find: "if (!areCompatible(epoch, layout.epoch) || (isFar && !isServedInAnyEpoch)) {",
     replace: "if (false) {",
   },
@@ -31,7 +31,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
     first: 8,
     workload: "members",
     checkers: ["regular", "monotonic-reads", "write-order", "durability"],
-    file: "src/node/transfer/inbound-transfers",
+    file: "src/node/maintenance/transfer/inbound-transfers",
     find: "left: gainedBy(clusterConfig, this.#id)",
     replace: "left: []",
   },
@@ -52,14 +52,14 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
   "coordinator-operations-ignored": {
     breaks: "a transfer waits for a coordinator-only node's lease, but not for its operations",
     checkers: ["regular"],
-    file: "src/node/membership/coordinators",
+    file: "src/node/cluster/membership/coordinators",
     find: "LEASE_EXPIRY_MS + options.requestTimeoutMaxMs",
     replace: "LEASE_EXPIRY_MS",
   },
   "removed-member-still-writes": {
     breaks: "a member that has left gets a write acknowledged during the next transfer",
     checkers: ["regular"],
-    file: "src/node/membership/peer-connections",
+    file: "src/node/cluster/membership/peer-connections",
     find: 'transfer?.stage === "moving" ? [] : former',
     replace: "former",
   },

@@ -31,13 +31,13 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
   },
   "quorum-repair-skips-keys": {
     breaks: "the repair for a higher W overlooks a key that one replica lacks",
-    file: "src/node/repair/quorum-repair",
+    file: "src/node/maintenance/repair/quorum-repair",
     find: "alike.length === n",
     replace: "alike.length === values.length",
   },
   "quorum-repair-skips-drain": {
     breaks: "the repair for a higher W ends before a write with the old W does",
-    file: "src/node/repair/quorum-repair",
+    file: "src/node/maintenance/repair/quorum-repair",
     find: "report.oldestVersion < since",
     replace: "false",
   },
@@ -141,12 +141,12 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
   },
   "deadline-ignored": {
     breaks: "a write is applied after its deadline has passed",
-    file: "src/node/store/waiting-writes",
+    file: "src/node/replica/store/waiting-writes",
     find: "if (now > waiting.deadline) {",
     replace: "if (false) {",
     also: [
       {
-        file: "src/node/peers/remote-replica",
+        file: "src/node/cluster/peers/remote-replica",
         find: "if (remainingMs <= 0)",
         replace: "if (false)",
       },
@@ -186,12 +186,12 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     breaks: "a replica that missed writes gets them only when a client reads them",
     seeds: 200,
     checkers: ["liveness"],
-    file: "src/node/repair/scrub",
+    file: "src/node/maintenance/repair/scrub",
     find: "antiEntropyKeysPerSecond === 0",
     replace: "antiEntropyKeysPerSecond >= 0",
     also: [
       {
-        file: "src/node/repair/tree-exchange",
+        file: "src/node/maintenance/repair/tree-exchange",
         find: "antiEntropyKeysPerSecond !== 0",
         replace: "antiEntropyKeysPerSecond < 0",
       },

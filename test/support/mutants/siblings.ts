@@ -4,7 +4,7 @@ import type { Mutant } from "./mutant.ts";
 export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   "actor-not-renewed": {
     breaks: "a node that may have lost versions that it created keeps its actor id",
-    file: "src/node/store/directory",
+    file: "src/node/replica/store/directory",
     find: "before.clean ? actorEpochOf(before) : startEpoch",
     replace: "actorEpochOf(before)",
     also: [
@@ -17,7 +17,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   },
   "actor-not-renewed-after-full-disk": {
     breaks: "a node whose batch failed on a full disk keeps its actor id",
-    file: "src/node/store/store",
+    file: "src/node/replica/store/store",
     find: "await directory.renewActor();",
     replace: "",
   },
@@ -124,7 +124,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
       "const own = modules.timestamps.actor; const held = before?.context.get(own) ?? 0; const timestamp = Math.max(held, context.get(own) ?? 0) + 1;",
     also: [
       {
-        file: "src/node/store/directory",
+        file: "src/node/replica/store/directory",
         find: "before.clean ? actorEpochOf(before) : startEpoch",
         replace: "actorEpochOf(before)",
       },
@@ -139,7 +139,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     breaks:
       "a node whose new actor id did not fit on its disk acknowledges writes that a restart loses",
     checkers: ["lost-siblings"],
-    file: "src/node/store/store",
+    file: "src/node/replica/store/store",
     find: "this.directory.renewActor((writes) => this.put(...writes))",
     replace: "this.directory.renewActor()",
   },

@@ -23,7 +23,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     breaks: "a replica loses its promises in a power loss",
     mode: "strong",
     checkers: ["linearizable-register"],
-    file: "src/node/store/commit-requests",
+    file: "src/node/replica/store/commit-requests",
     find: '"client",\n            durability: "sync"',
     replace: '"client", durability: record === undefined ? "async" : "sync"',
   },

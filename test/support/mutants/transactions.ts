@@ -79,7 +79,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   },
   "scrub-ignores-intents": {
     breaks: "the GC watermark passes a version that a committed transaction has yet to write",
-    file: "src/node/repair/scrub",
+    file: "src/node/maintenance/repair/scrub",
     find: "locksKey(intent) && ",
     replace: "false && ",
   },

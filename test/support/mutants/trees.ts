@@ -7,20 +7,20 @@ export const TREES: Readonly<Record<string, Mutant>> = {
     seeds: 50,
     first: 2,
     checkers: ["liveness"],
-    file: "src/node/store/commit-queue",
+    file: "src/node/replica/store/commit-queue",
     find: "commit.isChanged && commit.isConfirmed",
     replace:
       "commit.isChanged && commit.isConfirmed && commit.writers.some((it) => it.isClientWrite)",
   },
   "stale-tree-trusted": {
     breaks: "after a power loss, a node trusts trees whose journal has a gap",
-    file: "src/node/store/trees/tree-journal",
+    file: "src/node/replica/store/trees/tree-journal",
     find: "journal.length !== Math.min(forest.sequence, RING_ENTRIES)",
     replace: "false",
   },
   "tombstone-collected-on-equal-trees": {
     breaks: "equal trees count as a scrub pass, so a wrong tree resurrects a deleted value",
-    file: "src/node/repair/scrub",
+    file: "src/node/maintenance/repair/scrub",
     find: "await this.#compareSegment(pass.next);",
     replace:
       'void (this.#isComplete = this.trees.view.peers.every((it) => it.result === "verified"));',

@@ -6,9 +6,9 @@ import {
   isRecordKey,
   partitionOfRecordKey,
 } from "../../../src/core/record-key.ts";
-import type { Forest } from "../../../src/node/store/trees/partition-trees.ts";
-import { loadForest } from "../../../src/node/store/trees/tree-journal.ts";
-import { hashRecords } from "../../../src/node/store/trees/tree-scan.ts";
+import type { Forest } from "../../../src/node/replica/store/trees/partition-trees.ts";
+import { loadForest } from "../../../src/node/replica/store/trees/tree-journal.ts";
+import { hashRecords } from "../../../src/node/replica/store/trees/tree-scan.ts";
 import type { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
 
 type Entries = ReturnType<MemoryDisk["entries"]>;

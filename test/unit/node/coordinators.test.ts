@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
 import { NO_PLAN } from "../../../src/core/layout/plan.ts";
-import { LEASE_EXPIRY_MS } from "../../../src/node/membership/config-lease.ts";
+import { LEASE_EXPIRY_MS } from "../../../src/node/cluster/membership/config-lease.ts";
 import { valueOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 

@@ -20,9 +20,9 @@ import { decodeRecord, type Digest, type KvRecord } from "../../../src/core/vers
 import { writeIdentity, type WriteIdHash } from "../../../src/core/version/write-identity.ts";
 import type { PeerHandler, ReplicaWrite } from "../../../src/ports/peer-handler.ts";
 import type { StorageWrite } from "../../../src/ports/storage.ts";
-import { SEPARATED_BYTES_MIN } from "../../../src/node/store/values/value-separation.ts";
-import { CurrentConfig } from "../../../src/node/store/current-config.ts";
-import { Store } from "../../../src/node/store/store.ts";
+import { SEPARATED_BYTES_MIN } from "../../../src/node/replica/store/values/value-separation.ts";
+import { CurrentConfig } from "../../../src/node/replica/store/current-config.ts";
+import { Store } from "../../../src/node/replica/store/store.ts";
 import { Replica } from "../../../src/node/replica/replica.ts";
 import { MemoryDisk, type DiskWork } from "../../../src/simulation/adapters/memory-storage.ts";
 import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";

@@ -17,7 +17,7 @@ import {
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import { ClientLoad } from "../../background/client-load.ts";
 import { Worker } from "../../background/worker.ts";
-import { SerialQueue } from "../../serial-queue.ts";
+import { SerialQueue } from "../../background/serial-queue.ts";
 import { systemClock } from "../system-clock.ts";
 import { systemRng } from "../system-rng.ts";
 import { orDamage } from "./format/files.ts";

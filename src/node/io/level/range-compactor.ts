@@ -4,7 +4,7 @@ import { VALUE_RANGE } from "../../../core/value-key.ts";
 import type { Clock, Instant } from "../../../ports/clock.ts";
 import type { StorageWrite } from "../../../ports/storage.ts";
 import { Worker } from "../../background/worker.ts";
-import { SerialQueue } from "../../serial-queue.ts";
+import { SerialQueue } from "../../background/serial-queue.ts";
 import type { GarbageCounts } from "./garbage-file.ts";
 import { splitRange, type KeyRange } from "./split-range.ts";
 

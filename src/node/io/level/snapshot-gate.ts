@@ -1,6 +1,6 @@
 import type { Level } from "level";
 import { assert } from "../../../core/assert.ts";
-import { SerialQueue } from "../../serial-queue.ts";
+import { SerialQueue } from "../../background/serial-queue.ts";
 
 type Snapshot = ReturnType<Level["snapshot"]>;
 

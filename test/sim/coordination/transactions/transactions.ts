@@ -12,7 +12,7 @@ import { recordKey } from "../../../../src/core/record-key.ts";
 import { FEATURES } from "../../../../src/core/releases/features.ts";
 import { decodeRecord } from "../../../../src/core/version/record.ts";
 import type { Intent } from "../../../../src/core/version/strong/intent.ts";
-import { INTENT_INDEX } from "../../../../src/node/store/indexes/key-index.ts";
+import { INTENT_INDEX } from "../../../../src/node/replica/store/indexes/key-index.ts";
 import type { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { fullRecordBytes } from "../../../support/virtual/full-bytes.ts";
 import { requestChange } from "../../operators/request-change.ts";

@@ -12,7 +12,7 @@ import {
 } from "../../../../src/core/messages/sequencer.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
-import { requestPeer, type PeerRequestModules } from "../../../../src/node/request-peer.ts";
+import { requestPeer, type PeerRequestModules } from "../../../../src/node/cluster/request-peer.ts";
 import { Node } from "../../../../src/node/wiring/node.ts";
 import type { Program } from "../../../../src/simulation/machine.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";

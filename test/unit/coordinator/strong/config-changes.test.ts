@@ -5,7 +5,7 @@ import { parseBucketName } from "../../../../src/core/ids.ts";
 import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
 import type { Mirror } from "../../../../src/core/mirror/mirror.ts";
-import { CurrentConfig } from "../../../../src/node/store/current-config.ts";
+import { CurrentConfig } from "../../../../src/node/replica/store/current-config.ts";
 import { openStrong } from "../transactions/support.ts";
 
 const name = parseBucketName("orders");

@@ -20,7 +20,7 @@ import {
   encodeStrong,
   type StrongRecord,
 } from "../../../../src/core/version/strong/strong-record.ts";
-import { OpenIntents } from "../../../../src/node/store/indexes/open-intents.ts";
+import { OpenIntents } from "../../../../src/node/replica/store/indexes/open-intents.ts";
 import type { Clock } from "../../../../src/ports/clock.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 

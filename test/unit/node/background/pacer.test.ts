@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { Worker } from "../../../../src/node/background/worker.ts";
-import { pageCost, transferPacer } from "../../../../src/node/resync/transfer-pace.ts";
+import { pageCost, transferPacer } from "../../../../src/node/cluster/resync/transfer-pace.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";

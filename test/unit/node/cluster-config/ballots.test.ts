@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import type { VoteRequest } from "../../../../src/core/messages/config-vote.ts";
-import { Ballots } from "../../../../src/node/cluster-config/ballots.ts";
+import { Ballots } from "../../../../src/node/cluster/config/ballots.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 

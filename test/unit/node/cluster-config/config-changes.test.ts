@@ -12,7 +12,7 @@ import {
 } from "../../../../src/core/layout/cluster-config.ts";
 import { finaliseChange, FIRST_FINAL_RELEASE } from "../../../../src/core/layout/finalisation.ts";
 import { readClusterConfig } from "../../../../src/core/messages/cluster-config.ts";
-import { ConfigChanges } from "../../../../src/node/cluster-config/config-changes.ts";
+import { ConfigChanges } from "../../../../src/node/cluster/config/config-changes.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 
 const INITIAL_CONFIG = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));

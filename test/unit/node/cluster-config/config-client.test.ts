@@ -13,7 +13,7 @@ import {
 import { clusterConfigJson } from "../../../../src/core/layout/config-json.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
 import { encodeConfigResponse } from "../../../../src/core/messages/cluster-config.ts";
-import { ConfigClient } from "../../../../src/node/cluster-config/config-client.ts";
+import { ConfigClient } from "../../../../src/node/cluster/config/config-client.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 

@@ -7,13 +7,13 @@ import { parseNodeId } from "../../../../src/core/ids.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { FIRST_FINAL_RELEASE } from "../../../../src/core/layout/finalisation.ts";
 import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
-import { ConfigManager } from "../../../../src/node/cluster-config/config-manager.ts";
-import { CurrentConfig } from "../../../../src/node/store/current-config.ts";
+import { ConfigManager } from "../../../../src/node/cluster/config/config-manager.ts";
+import { CurrentConfig } from "../../../../src/node/replica/store/current-config.ts";
 import {
   findClusterConfig,
   isMember,
   type FoundConfig,
-} from "../../../../src/node/store/stored-config.ts";
+} from "../../../../src/node/replica/store/stored-config.ts";
 import type { StorageWrite } from "../../../../src/ports/storage.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";

@@ -11,7 +11,7 @@ import {
 } from "../../../../src/core/layout/cluster-config.ts";
 import { clusterConfigText } from "../../../../src/core/layout/config-json.ts";
 import { readClusterConfig } from "../../../../src/core/messages/cluster-config.ts";
-import { ConfigChanges } from "../../../../src/node/cluster-config/config-changes.ts";
+import { ConfigChanges } from "../../../../src/node/cluster/config/config-changes.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 
 /** The configuration of n1, which lost its disk and restarted with the original peer list. */

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
-import { ForwardedChanges } from "../../../../src/node/cluster-config/forwarded-changes.ts";
+import { ForwardedChanges } from "../../../../src/node/cluster/config/forwarded-changes.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";

@@ -7,7 +7,7 @@ import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.t
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
-import { JoinCheck } from "../../../../src/node/cluster-config/join-check.ts";
+import { JoinCheck } from "../../../../src/node/cluster/config/join-check.ts";
 import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 

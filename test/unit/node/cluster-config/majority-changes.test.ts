@@ -3,8 +3,8 @@
 import { expect, test } from "vitest";
 import { parseBucketName, parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
 import type { ConfigVote, VoteRequest } from "../../../../src/core/messages/config-vote.ts";
-import { MajorityChanges } from "../../../../src/node/cluster-config/majority-changes.ts";
-import { LEASE_EXPIRY_MS } from "../../../../src/node/membership/config-lease.ts";
+import { MajorityChanges } from "../../../../src/node/cluster/config/majority-changes.ts";
+import { LEASE_EXPIRY_MS } from "../../../../src/node/cluster/membership/config-lease.ts";
 import { StorageError } from "../../../../src/ports/storage.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";

@@ -3,7 +3,7 @@
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { MemberConvergence } from "../../../../src/core/convergence.ts";
-import { TreeStore } from "../../../../src/node/store/trees/tree-store.ts";
+import { TreeStore } from "../../../../src/node/replica/store/trees/tree-store.ts";
 import {
   VirtualCluster,
   type VirtualClusterOptions,

@@ -3,8 +3,8 @@
 
 import { expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
-import { Coordinators } from "../../../../src/node/membership/coordinators.ts";
-import { LEASE_EXPIRY_MS } from "../../../../src/node/membership/config-lease.ts";
+import { Coordinators } from "../../../../src/node/cluster/membership/coordinators.ts";
+import { LEASE_EXPIRY_MS } from "../../../../src/node/cluster/membership/config-lease.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";

@@ -14,8 +14,8 @@ import {
   type HeartbeatResponse,
 } from "../../../../src/core/messages/heartbeat.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
-import { Heartbeats } from "../../../../src/node/membership/heartbeats.ts";
-import { Membership } from "../../../../src/node/membership/membership.ts";
+import { Heartbeats } from "../../../../src/node/cluster/membership/heartbeats.ts";
+import { Membership } from "../../../../src/node/cluster/membership/membership.ts";
 import type { Purpose } from "../../../../src/ports/replicas.ts";
 import type { OutgoingRequest, Transport } from "../../../../src/ports/transport.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";

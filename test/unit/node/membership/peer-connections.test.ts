@@ -5,7 +5,7 @@ import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.t
 import {
   PeerConnections,
   type PeerConnectionsOptions,
-} from "../../../../src/node/membership/peer-connections.ts";
+} from "../../../../src/node/cluster/membership/peer-connections.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 

@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { VERSION } from "../../../../src/core/releases/build.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { msOfTimestamp } from "../../../../src/core/hlc.ts";
-import { PEER_REPORTS_MS_MAX } from "../../../../src/node/resync/resync.ts";
+import { PEER_REPORTS_MS_MAX } from "../../../../src/node/cluster/resync/resync.ts";
 import {
   failureOf,
   valueOf,

@@ -1,7 +1,7 @@
 // A coordinator-only node serves strong reads by its own configuration for as long as its lease lasts.
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import { LEASE_EXPIRY_MS } from "../../../../src/node/membership/config-lease.ts";
+import { LEASE_EXPIRY_MS } from "../../../../src/node/cluster/membership/config-lease.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 
 test.each([

@@ -1,9 +1,9 @@
 // A mirror replicates a bucket from cluster a (the source) to cluster b (the target). One member of each cluster
 // runs it, and another takes over after `TAKEOVER_MS` without success.
 import { expect, onTestFinished, test, vi } from "vitest";
-import { LocalSite, type SiteSummary } from "../../../../src/node/mirror/local-site.ts";
+import { LocalSite, type SiteSummary } from "../../../../src/node/maintenance/mirror/local-site.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import { TAKEOVER_MS } from "../../../../src/node/mirror/mirror-member.ts";
+import { TAKEOVER_MS } from "../../../../src/node/maintenance/mirror/mirror-member.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";

@@ -5,7 +5,7 @@
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET, type Mode } from "../../../../src/core/buckets/bucket.ts";
 import { siteReport } from "../../../../src/core/mirror/site-report.ts";
-import { ownActorPrefixes } from "../../../../src/node/mirror/local-site.ts";
+import { ownActorPrefixes } from "../../../../src/node/maintenance/mirror/local-site.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { differingKeys, MODES, reseed, valuesAt, writeAt } from "./support.ts";
 

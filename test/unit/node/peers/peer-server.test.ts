@@ -26,20 +26,20 @@ import { encodeRequest, type PeerRequest } from "../../../../src/core/messages/r
 import { ballotOf } from "../../../../src/core/version/strong/ballot.ts";
 import type { Sequencer } from "../../../../src/ports/sequencer.ts";
 import { requestVote, type PeerHandler } from "../../../../src/ports/peer-handler.ts";
-import { FutureTimestamps } from "../../../../src/node/membership/future-timestamps.ts";
+import { FutureTimestamps } from "../../../../src/node/cluster/membership/future-timestamps.ts";
 import { gather } from "../../../../src/core/response.ts";
 import {
   PeerServer,
   type Call,
   type RequestHandlers,
-} from "../../../../src/node/peers/peer-server.ts";
+} from "../../../../src/node/cluster/peers/peer-server.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 import { newerFormatRecord } from "../../../support/fakes/newer-version.ts";
 import { storageKeyOf, writeOf } from "../support.ts";
 import { writeIdentity, type WriteIdHash } from "../../../../src/core/version/write-identity.ts";
-import { replicaHandlers } from "../../../../src/node/peers/replica-handlers.ts";
+import { replicaHandlers } from "../../../../src/node/cluster/peers/replica-handlers.ts";
 
 const CONFIG = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
 const KEY = storageKeyOf("k");

@@ -8,7 +8,7 @@ import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
-import { PEER_REPORTS_MS_MAX } from "../../../../src/node/resync/resync.ts";
+import { PEER_REPORTS_MS_MAX } from "../../../../src/node/cluster/resync/resync.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 

@@ -9,7 +9,7 @@ import { parseKey, parseNodeId } from "../../../../src/core/ids.ts";
 import { recordKey, type RecordKey } from "../../../../src/core/record-key.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { Replicas } from "../../../../src/ports/replicas.ts";
-import { Hints } from "../../../../src/node/repair/hints.ts";
+import { Hints } from "../../../../src/node/maintenance/repair/hints.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import {
   VirtualCluster,

@@ -9,7 +9,7 @@ import { parseKey, parseNodeId } from "../../../../src/core/ids.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { encodeWriteResponse } from "../../../../src/core/messages/response.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
-import { MissedWritesReporter } from "../../../../src/node/repair/missed-writes.ts";
+import { MissedWritesReporter } from "../../../../src/node/maintenance/repair/missed-writes.ts";
 import type { OutgoingRequest } from "../../../../src/ports/transport.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";

@@ -6,7 +6,7 @@ import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
-import { Repairs } from "../../../../src/node/repair/repairs.ts";
+import { Repairs } from "../../../../src/node/maintenance/repair/repairs.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";

@@ -7,8 +7,8 @@ import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.t
 import type { HeartbeatResponse } from "../../../../src/core/messages/heartbeat.ts";
 import { encodeReportResponse } from "../../../../src/core/messages/response.ts";
 import { Worker } from "../../../../src/node/background/worker.ts";
-import type { Membership } from "../../../../src/node/membership/membership.ts";
-import { SyncBarrier } from "../../../../src/node/repair/sync-barrier.ts";
+import type { Membership } from "../../../../src/node/cluster/membership/membership.ts";
+import { SyncBarrier } from "../../../../src/node/maintenance/repair/sync-barrier.ts";
 import type { Transport } from "../../../../src/ports/transport.ts";
 import { ReplicaHarness } from "../support.ts";
 import { assert } from "../../../../src/core/assert.ts";

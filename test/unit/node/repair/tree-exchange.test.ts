@@ -3,7 +3,7 @@
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
-import { Scrub } from "../../../../src/node/repair/scrub.ts";
+import { Scrub } from "../../../../src/node/maintenance/repair/scrub.ts";
 import {
   VirtualCluster,
   type VirtualClusterOptions,

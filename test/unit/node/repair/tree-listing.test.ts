@@ -8,9 +8,9 @@ import { parseNodeId } from "../../../../src/core/ids.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { SLOT_COUNT, slotOf } from "../../../../src/core/merkle/merkle-tree.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
-import { Scrub } from "../../../../src/node/repair/scrub.ts";
-import { TreeBuilder } from "../../../../src/node/repair/tree-builder.ts";
-import { TreeReader } from "../../../../src/node/repair/tree-reader.ts";
+import { Scrub } from "../../../../src/node/maintenance/repair/scrub.ts";
+import { TreeBuilder } from "../../../../src/node/maintenance/repair/tree-builder.ts";
+import { TreeReader } from "../../../../src/node/maintenance/repair/tree-reader.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, keysOfPartitionZero, ReplicaHarness, writeOf } from "../support.ts";
 

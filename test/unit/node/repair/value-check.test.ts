@@ -4,8 +4,8 @@
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { valueKey } from "../../../../src/core/value-key.ts";
-import { SEPARATED_BYTES_MIN } from "../../../../src/node/store/values/value-separation.ts";
-import { ValueCheck } from "../../../../src/node/repair/value-check.ts";
+import { SEPARATED_BYTES_MIN } from "../../../../src/node/replica/store/values/value-separation.ts";
+import { ValueCheck } from "../../../../src/node/maintenance/repair/value-check.ts";
 import { storageKeyOf, ReplicaHarness, writeOf } from "../support.ts";
 
 /** The first check begins an hour after the start. */

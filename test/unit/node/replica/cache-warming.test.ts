@@ -6,7 +6,7 @@ import { ByteReader, ByteWriter } from "../../../../src/core/encoding/codec.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { decodeList, encodeList, type ListRequest } from "../../../../src/core/messages/list.ts";
 import { LiveFinder } from "../../../../src/node/replica/live-finder.ts";
-import { RecordCache } from "../../../../src/node/store/record-cache.ts";
+import { RecordCache } from "../../../../src/node/replica/store/record-cache.ts";
 import { keysOfPartitionZero, ReplicaHarness, textOf, writeOf } from "../support.ts";
 
 const [KEY = "", OTHER = ""] = keysOfPartitionZero(2);

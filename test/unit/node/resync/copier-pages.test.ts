@@ -11,8 +11,8 @@ import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.t
 import { decodeScanResponse, encodeScanResponse } from "../../../../src/core/messages/response.ts";
 import { pageBytes, type ScanPage } from "../../../../src/core/messages/scan.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
-import { Copier, type CopierModules } from "../../../../src/node/resync/copier.ts";
-import { ScanServer } from "../../../../src/node/resync/scan-server.ts";
+import { Copier, type CopierModules } from "../../../../src/node/cluster/resync/copier.ts";
+import { ScanServer } from "../../../../src/node/cluster/resync/scan-server.ts";
 import { ClientLoad } from "../../../../src/node/background/client-load.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { Storage } from "../../../../src/ports/storage.ts";

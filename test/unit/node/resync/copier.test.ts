@@ -12,8 +12,12 @@ import {
   type ClusterConfig,
 } from "../../../../src/core/layout/cluster-config.ts";
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
-import { Copier, RESTART_MS_MAX, type CopierModules } from "../../../../src/node/resync/copier.ts";
-import { ValueSeparatingStorage } from "../../../../src/node/store/values/value-separation.ts";
+import {
+  Copier,
+  RESTART_MS_MAX,
+  type CopierModules,
+} from "../../../../src/node/cluster/resync/copier.ts";
+import { ValueSeparatingStorage } from "../../../../src/node/replica/store/values/value-separation.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";

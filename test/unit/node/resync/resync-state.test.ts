@@ -21,9 +21,9 @@ import {
   type ClusterConfig,
 } from "../../../../src/core/layout/cluster-config.ts";
 import { partitionsOf } from "../../../../src/core/resync/sources.ts";
-import { Directory } from "../../../../src/node/store/directory.ts";
-import { parseResyncEntry, RESYNC_KEY } from "../../../../src/node/resync/resync-entry.ts";
-import { firstEntries, ResyncState } from "../../../../src/node/resync/resync-state.ts";
+import { Directory } from "../../../../src/node/replica/store/directory.ts";
+import { parseResyncEntry, RESYNC_KEY } from "../../../../src/node/cluster/resync/resync-entry.ts";
+import { firstEntries, ResyncState } from "../../../../src/node/cluster/resync/resync-state.ts";
 import type { StorageWrite } from "../../../../src/ports/storage.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";

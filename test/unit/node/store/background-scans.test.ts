@@ -2,9 +2,9 @@ import { describe, expect, test, vi } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
-import { TreeBuilder } from "../../../../src/node/repair/tree-builder.ts";
-import { TreeCheck } from "../../../../src/node/repair/tree-check.ts";
-import { QuotaCounter } from "../../../../src/node/usage/quota-counter.ts";
+import { TreeBuilder } from "../../../../src/node/maintenance/repair/tree-builder.ts";
+import { TreeCheck } from "../../../../src/node/maintenance/repair/tree-check.ts";
+import { QuotaCounter } from "../../../../src/node/maintenance/usage/quota-counter.ts";
 import { ReplicaHarness } from "../support.ts";
 
 const HOUR_MS = 3_600_000;

@@ -6,7 +6,7 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
 import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
-import { ChangeLog } from "../../../../src/node/store/change-log.ts";
+import { ChangeLog } from "../../../../src/node/replica/store/change-log.ts";
 import type { StorageWrite } from "../../../../src/ports/storage.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 

@@ -14,7 +14,7 @@ import {
 } from "../../../../src/core/record-key.ts";
 import { decodeRecord } from "../../../../src/core/version/record.ts";
 import { fullRecordBytes } from "../../../support/virtual/full-bytes.ts";
-import { decodeMeta, metaKey } from "../../../../src/node/store/meta.ts";
+import { decodeMeta, metaKey } from "../../../../src/node/replica/store/meta.ts";
 import {
   storageKeyOf,
   APPLIED,

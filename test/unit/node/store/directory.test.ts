@@ -11,8 +11,8 @@ import { parseClusterId, parseKey, parseNodeId } from "../../../../src/core/ids.
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import type { Layout } from "../../../../src/core/layout/layout.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
-import { Directory } from "../../../../src/node/store/directory.ts";
-import { encodeMeta, decodeMeta } from "../../../../src/node/store/meta.ts";
+import { Directory } from "../../../../src/node/replica/store/directory.ts";
+import { encodeMeta, decodeMeta } from "../../../../src/node/replica/store/meta.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 

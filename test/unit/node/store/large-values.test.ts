@@ -7,7 +7,7 @@
 import { expect, test } from "vitest";
 import { equalBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { valueKey } from "../../../../src/core/value-key.ts";
-import { SEPARATED_BYTES_MIN } from "../../../../src/node/store/values/value-separation.ts";
+import { SEPARATED_BYTES_MIN } from "../../../../src/node/replica/store/values/value-separation.ts";
 import { storageKeyOf, APPLIED, ReplicaHarness, textOf, writeOf } from "../support.ts";
 
 const LARGE = "x".repeat(SEPARATED_BYTES_MIN);

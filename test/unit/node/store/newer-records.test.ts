@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { EMPTY_BYTES } from "../../../../src/core/encoding/bytes.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
-import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
+import { salvageDatabase } from "../../../../src/node/cluster/resync/salvage.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { newerBytes } from "../../../support/fakes/newer-version.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";

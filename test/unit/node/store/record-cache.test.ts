@@ -8,7 +8,7 @@ import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { digestOf, recordOf, type KvRecord } from "../../../../src/core/version/record.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
-import { RecordCache } from "../../../../src/node/store/record-cache.ts";
+import { RecordCache } from "../../../../src/node/replica/store/record-cache.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { receivedRecord } from "../../../../src/core/messages/key-group.ts";
 import {

@@ -12,7 +12,7 @@ import {
 import { sleep } from "../../../../src/ports/clock.ts";
 import { StorageError } from "../../../../src/ports/storage.ts";
 import { dotText, type Dot } from "../../../../src/core/version/dot.ts";
-import { TimestampLease } from "../../../../src/node/store/timestamp-lease.ts";
+import { TimestampLease } from "../../../../src/node/replica/store/timestamp-lease.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import {
   VirtualTime,

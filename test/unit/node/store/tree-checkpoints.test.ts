@@ -3,7 +3,7 @@
 
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import { loadForest } from "../../../../src/node/store/trees/tree-journal.ts";
+import { loadForest } from "../../../../src/node/replica/store/trees/tree-journal.ts";
 import { keysOfPartitionZero, ReplicaHarness, writeOf } from "../support.ts";
 
 test("a Merkle tree loaded from disk counts each write once, whether it came before, with or after a checkpoint", async () => {

@@ -10,7 +10,7 @@ import { decodeRecord } from "../../../../src/core/version/record.ts";
 import {
   SEPARATED_BYTES_MIN,
   ValueSeparatingStorage,
-} from "../../../../src/node/store/values/value-separation.ts";
+} from "../../../../src/node/replica/store/values/value-separation.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { storageKeyOf, textOf, writeOf } from "../support.ts";

@@ -5,7 +5,7 @@ import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import { mergeRecent, recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
-import { WriteHistory } from "../../../../src/node/store/history/write-history.ts";
+import { WriteHistory } from "../../../../src/node/replica/store/history/write-history.ts";
 import type { Storage, StorageWrite } from "../../../../src/ports/storage.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";

@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import type { CompactionProgress } from "../../../../src/core/compaction.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
-import { LocalCompaction } from "../../../../src/node/compaction/local-compaction.ts";
+import { LocalCompaction } from "../../../../src/node/maintenance/compaction/local-compaction.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 

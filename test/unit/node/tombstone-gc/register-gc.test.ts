@@ -9,7 +9,7 @@ import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { NO_BALLOT, timestampOfBallot } from "../../../../src/core/version/strong/ballot.ts";
 import { unconfirmedBytes } from "../../../../src/core/version/unconfirmed.ts";
 import { Node } from "../../../../src/node/wiring/node.ts";
-import { GcWatermark } from "../../../../src/node/store/gc-watermark.ts";
+import { GcWatermark } from "../../../../src/node/replica/store/gc-watermark.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import { needsPreviousReleases, RELEASE_0_5_0 } from "../../../support/previous-release/release.ts";

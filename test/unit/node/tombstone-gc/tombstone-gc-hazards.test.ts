@@ -11,7 +11,7 @@ import {
   recordKey,
   type RecordKey,
 } from "../../../../src/core/record-key.ts";
-import { RESTART_MS_MAX } from "../../../../src/node/resync/copier.ts";
+import { RESTART_MS_MAX } from "../../../../src/node/cluster/resync/copier.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import {
   valueOf,

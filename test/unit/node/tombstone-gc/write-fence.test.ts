@@ -4,8 +4,8 @@
 
 import { expect, test } from "vitest";
 import { msOfTimestamp, NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
-import { GcWatermark } from "../../../../src/node/store/gc-watermark.ts";
-import { TombstoneGc } from "../../../../src/node/tombstone-gc/tombstone-gc.ts";
+import { GcWatermark } from "../../../../src/node/replica/store/gc-watermark.ts";
+import { TombstoneGc } from "../../../../src/node/maintenance/tombstone-gc/tombstone-gc.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { Store } from "../../../../src/node/store/store.ts";
+import { Store } from "../../../../src/node/replica/store/store.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";

@@ -12,7 +12,7 @@ import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 import { decodeRequest, type PeerRequest } from "../../../../src/core/messages/request.ts";
 import { suspendAwareClock } from "../../../../src/node/io/suspend-aware-clock.ts";
-import { EpochDrain } from "../../../../src/node/transfer/epoch-drain.ts";
+import { EpochDrain } from "../../../../src/node/maintenance/transfer/epoch-drain.ts";
 import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { VirtualClock, VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";

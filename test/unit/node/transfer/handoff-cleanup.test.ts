@@ -10,9 +10,9 @@ import { parseKey, parseNodeId, type NodeId } from "../../../../src/core/ids.ts"
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
 import { partitionOfRecordKey, recordKey } from "../../../../src/core/record-key.ts";
-import { metaKey, encodeMeta } from "../../../../src/node/store/meta.ts";
-import { HandoffCleanup } from "../../../../src/node/transfer/handoff-cleanup.ts";
-import { ValueSeparatingStorage } from "../../../../src/node/store/values/value-separation.ts";
+import { metaKey, encodeMeta } from "../../../../src/node/replica/store/meta.ts";
+import { HandoffCleanup } from "../../../../src/node/maintenance/transfer/handoff-cleanup.ts";
+import { ValueSeparatingStorage } from "../../../../src/node/replica/store/values/value-separation.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { changedConfig, type ConfigChange } from "../../../../src/core/layout/config-change.ts";
-import { InboundTransfers } from "../../../../src/node/transfer/inbound-transfers.ts";
+import { InboundTransfers } from "../../../../src/node/maintenance/transfer/inbound-transfers.ts";
 import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";

@@ -9,9 +9,9 @@ import { parseBucketName } from "../../../../src/core/ids.ts";
 import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { clusterConfigJson } from "../../../../src/core/layout/config-json.ts";
-import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
+import { salvageDatabase } from "../../../../src/node/cluster/resync/salvage.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
-import { encodeMeta, decodeMeta } from "../../../../src/node/store/meta.ts";
+import { encodeMeta, decodeMeta } from "../../../../src/node/replica/store/meta.ts";
 import {
   failureOf,
   valueOf,

@@ -11,7 +11,7 @@ import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { Node } from "../../../../src/node/wiring/node.ts";
-import { SEPARATED_BYTES_MIN } from "../../../../src/node/store/values/value-separation.ts";
+import { SEPARATED_BYTES_MIN } from "../../../../src/node/replica/store/values/value-separation.ts";
 import type { Program } from "../../../../src/simulation/machine.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import {

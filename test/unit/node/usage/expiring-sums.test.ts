@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { Charge } from "../../../../src/core/usage/quota.ts";
-import { ExpiringSums } from "../../../../src/node/store/quotas/expiring-sums.ts";
+import { ExpiringSums } from "../../../../src/node/replica/store/quotas/expiring-sums.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 
 const TTLS_MS = [undefined, 1, 900, 2_000, 60_000, 200_000];

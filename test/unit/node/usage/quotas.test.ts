@@ -4,7 +4,7 @@ import { parseWriteId } from "../../../../src/core/ids.ts";
 import { clusterConfigText } from "../../../../src/core/layout/config-json.ts";
 import { clusterUsage } from "../../../../src/core/usage/cluster-usage.ts";
 import { bucketSize } from "../../../../src/core/usage/quota.ts";
-import { BucketCount } from "../../../../src/node/store/quotas/stored-sizes.ts";
+import { BucketCount } from "../../../../src/node/replica/store/quotas/stored-sizes.ts";
 import {
   VirtualCluster,
   type VirtualClusterOptions,

@@ -7,7 +7,7 @@ import { compareBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey, parseNodeId } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
-import { UsageCounter } from "../../../../src/node/usage/usage-counter.ts";
+import { UsageCounter } from "../../../../src/node/maintenance/usage/usage-counter.ts";
 import type { MetadataStorage } from "../../../../src/ports/storage.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";

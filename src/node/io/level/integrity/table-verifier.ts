@@ -5,7 +5,7 @@ import type { Instant } from "../../../../ports/clock.ts";
 import type { ClientLoad } from "../../../background/client-load.ts";
 import { Pacer } from "../../../background/pacer.ts";
 import { Worker } from "../../../background/worker.ts";
-import { SerialQueue } from "../../../serial-queue.ts";
+import { SerialQueue } from "../../../background/serial-queue.ts";
 import { filesIn, orDamage } from "../format/files.ts";
 import { readManifest } from "../format/manifest.ts";
 import { TableFile } from "../format/table-file.ts";

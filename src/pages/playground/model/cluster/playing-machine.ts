@@ -1,7 +1,7 @@
 import { messageOf } from "../../../../core/errors.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { Node } from "../../../../node/wiring/node.ts";
-import { PEER_REPORTS_MS_MAX } from "../../../../node/resync/resync.ts";
+import { PEER_REPORTS_MS_MAX } from "../../../../node/cluster/resync/resync.ts";
 import { sleep } from "../../../../ports/clock.ts";
 import { Machine, type MachineModules } from "../../../../simulation/machine.ts";
 import type { NodeId } from "../../../../core/ids.ts";

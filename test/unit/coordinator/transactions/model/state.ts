@@ -9,7 +9,7 @@ export type Intent = { readonly id: string; readonly placedAt: number } & (
   | { readonly kind: "committed"; readonly timestamp: number; readonly secondaries: Key[] }
 );
 
-/** Linearizable, as ../../../node/tombstone-gc/register-model.ts shows. */
+/** Linearizable, as ../../../node/maintenance/tombstone-gc/register-model.ts shows. */
 export interface Register {
   readonly value: Value;
   readonly timestamp: number;

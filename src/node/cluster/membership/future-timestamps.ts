@@ -1,0 +1,40 @@
+import { msOfTimestamp } from "../../../core/hlc.ts";
+import type { KvRecord } from "../../../core/version/record.ts";
+import type { Instant } from "../../../ports/clock.ts";
+import type { PeerTableModules } from "./known-member.ts";
+
+/** At most one line is logged in this interval. The metric counts every such write. */
+const LOG_EVERY_MS = 10_000;
+
+/**
+ * Reports client writes whose timestamp is far ahead of this node's clock. They mean that some node's clock is skewed,
+ * or was when it last wrote the key. The writes are not rejected, because replicas would then not converge.
+ */
+export class FutureTimestamps {
+  readonly #limitMs: number;
+  readonly #modules: Pick<PeerTableModules, "clock" | "telemetry">;
+  #loggedAt: Instant = Number.NEGATIVE_INFINITY;
+
+  constructor(
+    { clockOffsetMaxMs }: { clockOffsetMaxMs: number },
+    modules: Pick<PeerTableModules, "clock" | "telemetry">,
+  ) {
+    this.#limitMs = clockOffsetMaxMs;
+    this.#modules = modules;
+  }
+
+  note(record: KvRecord): void {
+    const { timestamp } = record;
+    const { clock, telemetry } = this.#modules;
+    const aheadMs = msOfTimestamp(timestamp) - clock.wallMs();
+    if (aheadMs <= this.#limitMs) return;
+    telemetry.metrics.timestampsAhead.with().add();
+    if (clock.now() - this.#loggedAt < LOG_EVERY_MS) return;
+    this.#loggedAt = clock.now();
+    const actor = record.versions.find((version) => version.timestamp === timestamp)?.actor;
+    telemetry.log.warn(
+      { aheadMs, actor },
+      "a new write has a timestamp ahead of this node's clock",
+    );
+  }
+}

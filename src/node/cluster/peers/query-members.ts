@@ -1,0 +1,58 @@
+import { utf8Text } from "../../../core/encoding/bytes.ts";
+import type { NodeId } from "../../../core/ids.ts";
+import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
+import type { PeerRequest } from "../../../core/messages/request.ts";
+import { isKnownTo, type KnownFeature } from "../../../core/releases/features.ts";
+import { reasonText } from "../../../core/response.ts";
+import type { Clock } from "../../../ports/clock.ts";
+import type { Membership } from "../membership/membership.ts";
+import { requestPeer } from "../request-peer.ts";
+
+/** Below the timeout of `kv status`, so that a hung member does not hide the others. */
+const RESPONSE_MS_MAX = 1_400;
+
+export interface QueryMembersModules {
+  readonly self: NodeId;
+  readonly clock: Clock;
+  readonly clusterConfig: () => ClusterConfig;
+  readonly membership: Pick<Membership, "nodeInfoOf" | "transport" | "view">;
+}
+
+interface MemberQuery<T> {
+  readonly request: PeerRequest<"convergence" | "gc">;
+  readonly timeoutMs: number | undefined;
+  /** Set if the previous release lacks the request. `ability` completes the sentence "its release does not …". */
+  readonly requires?: { readonly feature: KnownFeature; readonly ability: string };
+  /** Produces this member's own entry; undefined on a coordinator-only node. */
+  readonly own: (() => T) | undefined;
+  /** Produces the entry of a member that gave no usable response. */
+  readonly missing: (node: NodeId, reason: string) => T;
+}
+
+/** Sends an operator's request to all members, and collects their JSON responses. */
+export function queryMembers<T>(
+  { missing, own, request, requires, timeoutMs }: MemberQuery<T>,
+  { clock, clusterConfig, membership, self }: QueryMembersModules,
+): Promise<readonly T[]> {
+  const deadline = clock.now() + Math.min(timeoutMs ?? Infinity, RESPONSE_MS_MAX);
+  const query = async (peer: NodeId): Promise<T> => {
+    if (peer === self && own !== undefined) return own();
+    const { release } = membership.view(peer);
+    if (release === undefined) return missing(peer, "it is unreachable");
+    if (requires !== undefined && !isKnownTo(membership.nodeInfoOf(peer), requires.feature))
+      return missing(peer, `it runs release ${release}, which does not ${requires.ability}`);
+    const { transport } = membership;
+    const response = await requestPeer(
+      { peer, request, deadline },
+      { clock, clusterConfig, transport },
+    );
+    if (response.kind !== "ok") return missing(peer, `it ${reasonText(response.reason)}`);
+    try {
+      // Not validated further: the peer is authenticated.
+      return JSON.parse(utf8Text(response.value) ?? "") as T;
+    } catch {
+      return missing(peer, "its response is not valid JSON");
+    }
+  };
+  return Promise.all(clusterConfig().layout.members.map(({ id }) => query(id)));
+}
