@@ -20,11 +20,11 @@ import { suspendAwareClock } from "./io/suspend-aware-clock.ts";
 import { Certificates } from "./io/certificates.ts";
 import { watchCredentials } from "./io/credential-watch.ts";
 import { Diagnostics } from "./io/debug/diagnostics.ts";
-import { Console } from "./io/http/console/console.ts";
-import { ownReport } from "./io/http/response/node-report.ts";
-import { HttpApi } from "./io/http/http-api.ts";
-import { AccessGate } from "./io/http/access/access-gate.ts";
-import { KnownUsers } from "./io/http/access/known-users.ts";
+import { Console } from "./http/console/console.ts";
+import { ownReport } from "./http/response/node-report.ts";
+import { HttpApi } from "./http/http-api.ts";
+import { AccessGate } from "./http/access/access-gate.ts";
+import { KnownUsers } from "./http/access/known-users.ts";
 import type { CheckedStorage } from "./io/level/checked-storage.ts";
 import { CompactionPriority } from "./io/level/compaction-priority.ts";
 import {
@@ -50,17 +50,17 @@ import type { OtelTracer } from "./io/tracing/otel-tracer.ts";
 import { TrafficLog } from "./io/traffic/traffic-log.ts";
 import { showMirrorMetrics } from "./io/mirror-metrics.ts";
 import { showUsageMetrics } from "./io/usage-metrics.ts";
-import { MemberChannel } from "./io/workers/member-channel.ts";
-import type { WorkerPool } from "./io/workers/worker-pool.ts";
-import { createWorkers } from "./io/workers/create-workers.ts";
+import { MemberChannel } from "./http/workers/member-channel.ts";
+import type { WorkerPool } from "./http/workers/worker-pool.ts";
+import { createWorkers } from "./http/workers/create-workers.ts";
 import { liveView } from "./wiring/live-view.ts";
 import { Node } from "./wiring/node.ts";
 import type { ServedNode } from "../ports/served-node.ts";
 import { Directory } from "./replica/store/directory.ts";
 import { salvageDatabase } from "./cluster/resync/salvage.ts";
 import { PEER_REPORTS_MS_MAX } from "./cluster/resync/resync.ts";
-import { ClusterUsers } from "./io/http/access/cluster-users.ts";
-import { createSeeder, readInitialUsers } from "./io/http/access/initial-users.ts";
+import { ClusterUsers } from "./http/access/cluster-users.ts";
+import { createSeeder, readInitialUsers } from "./http/access/initial-users.ts";
 
 // Runs a node as a real process. It opens the disk, the sockets, the certificates and the telemetry, passes them to
 // `Node` or `CoordinatorNode`, and serves the HTTP API. It also stops all of these in order. There are three roles:

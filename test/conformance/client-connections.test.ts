@@ -7,7 +7,7 @@ import { afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { timestampOfMs } from "../../src/core/hlc.ts";
 import { parseWriteId } from "../../src/core/ids.ts";
 import type { Certificates } from "../../src/node/io/certificates.ts";
-import type { HttpApi } from "../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../src/node/http/http-api.ts";
 import type { Operations, ReadResult } from "../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
 import { needs } from "../support/needs.ts";

@@ -4,7 +4,7 @@ import { connect, type AddressInfo, type Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import { Client } from "undici";
 import { describe, expect, onTestFinished, test } from "vitest";
-import type { HttpApi, HttpApiOptions } from "../../src/node/io/http/http-api.ts";
+import type { HttpApi, HttpApiOptions } from "../../src/node/http/http-api.ts";
 import { send } from "../support/http/raw-http.ts";
 import { needs } from "../support/needs.ts";
 import { fetchFrom, startApi } from "../unit/io/http/api.ts";

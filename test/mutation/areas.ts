@@ -70,7 +70,7 @@ export const AREAS: readonly Area[] = [
       "core/access/rate-limit.ts",
       "core/limits/tenant-shares.ts",
       "core/usage/quota.ts",
-      "node/io/http/access/user-rates.ts",
+      "node/http/access/user-rates.ts",
       "node/io/level/file-reaper.ts",
       "node/io/level/key-filter.ts",
       "node/io/level/key-filter-file.ts",

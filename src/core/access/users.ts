@@ -5,7 +5,7 @@ import { Mac } from "../encoding/hash.ts";
 import { isBucketName, type BucketName, type Key } from "../ids.ts";
 
 // Users, from the cluster configuration or a file: their format, and the rules for what each role may do. Authentication is in
-// `node/io/http/access`.
+// `node/http/access`.
 
 /** What a user may do. Each role includes those before it. */
 export const ROLES = ["reader", "writer", "operator"] as const;

@@ -25,7 +25,7 @@ import { RECENT_MS, type PastWrite } from "../version/recent-writes.ts";
 // The invariant has three exceptions:
 //
 // - Rule 3 covers only the last hop. A request that stalled in a proxy looks new, so it is harmless only while the
-//   replicas remember X (`node/io/http/request/send-times.ts`).
+//   replicas remember X (`node/http/request/send-times.ts`).
 // - The notes of rule 4 are in memory. An `lww` attempt can still win if those replicas have restarted, and its clock
 //   was further ahead than the restart took.
 // - The notes of rule 4 are kept for only two minutes. A retry that comes later, well past `RETRY_HORIZON_MS`, may find

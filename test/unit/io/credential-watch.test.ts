@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { ANYBODY } from "../../../src/core/access/users.ts";
 import { watchCredentials } from "../../../src/node/io/credential-watch.ts";
 import { AppliedFiles } from "../../../src/node/io/files/watched-files.ts";
-import { statusVisibleTo } from "../../../src/node/io/http/response/cluster-json.ts";
+import { statusVisibleTo } from "../../../src/node/http/response/cluster-json.ts";
 import { openSecret } from "../../../src/node/io/open-secret.ts";
 import { systemClock } from "../../../src/node/io/system-clock.ts";
 import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";

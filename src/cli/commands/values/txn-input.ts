@@ -3,7 +3,7 @@ import { fieldsOf } from "../../../core/encoding/json-fields.ts";
 import { excerpt, KvError, messageOf } from "../../../core/errors.ts";
 import { alternatives } from "../../../core/key-operations.ts";
 import { BATCH_BYTES_MAX } from "../../../core/limits/batch-limits.ts";
-import { parseKeys, parseOperations } from "../../../node/io/http/request/transaction-items.ts";
+import { parseKeys, parseOperations } from "../../../node/http/request/transaction-items.ts";
 import type { KeyAddress, TransactionOperation } from "../../../ports/operations.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { etagText, wordBytes } from "../../key-options.ts";

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import type { Config } from "../../../../src/core/config/config.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
-import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../../../src/node/http/http-api.ts";
 import { liveView } from "../../../../src/node/wiring/live-view.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
 import { kv } from "../../../support/processes/shell.ts";

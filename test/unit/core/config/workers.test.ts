@@ -6,8 +6,8 @@ import {
   receivedArrival,
   SendTimes,
   sharedArrival,
-} from "../../../../src/node/io/http/request/send-times.ts";
-import { resourcesOfProcess } from "../../../../src/node/io/workers/resources.ts";
+} from "../../../../src/node/http/request/send-times.ts";
+import { resourcesOfProcess } from "../../../../src/node/http/workers/resources.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { systemClock } from "../../../../src/node/io/system-clock.ts";
 import { PassThrough } from "node:stream";

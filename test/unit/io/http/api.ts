@@ -10,11 +10,11 @@ import {
   firstClusterConfig,
   type ClusterConfig,
 } from "../../../../src/core/layout/cluster-config.ts";
-import type { Console } from "../../../../src/node/io/http/console/console.ts";
+import type { Console } from "../../../../src/node/http/console/console.ts";
 import { Diagnostics } from "../../../../src/node/io/debug/diagnostics.ts";
-import { HttpApi, type HttpApiOptions } from "../../../../src/node/io/http/http-api.ts";
+import { HttpApi, type HttpApiOptions } from "../../../../src/node/http/http-api.ts";
 import type { Certificates } from "../../../../src/node/io/certificates.ts";
-import type { KnownUsers } from "../../../../src/node/io/http/access/known-users.ts";
+import type { KnownUsers } from "../../../../src/node/http/access/known-users.ts";
 import { RequestCounts } from "../../../../src/node/io/traffic/request-counts.ts";
 import { TrafficLog } from "../../../../src/node/io/traffic/traffic-log.ts";
 import { systemTelemetry, type SystemTelemetry } from "../../../../src/node/io/telemetry.ts";

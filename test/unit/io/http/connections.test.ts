@@ -10,7 +10,7 @@ import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-pro
 import { KvError } from "../../../../src/core/errors.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";
-import type { HttpApi, HttpApiOptions } from "../../../../src/node/io/http/http-api.ts";
+import type { HttpApi, HttpApiOptions } from "../../../../src/node/http/http-api.ts";
 import type { ReadResult, WriteRequest } from "../../../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { startApi } from "./api.ts";

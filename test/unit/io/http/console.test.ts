@@ -1,8 +1,8 @@
 // How a node serves the static pages of the web console.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { Console } from "../../../../src/node/io/http/console/console.ts";
-import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
-import type { KnownUsers } from "../../../../src/node/io/http/access/known-users.ts";
+import { Console } from "../../../../src/node/http/console/console.ts";
+import type { HttpApi } from "../../../../src/node/http/http-api.ts";
+import type { KnownUsers } from "../../../../src/node/http/access/known-users.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { fetchFrom, startApi, problemOf } from "./api.ts";

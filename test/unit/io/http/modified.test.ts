@@ -2,7 +2,7 @@ import { afterEach, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";
-import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../../../src/node/http/http-api.ts";
 import { fetchFrom, startApi } from "./api.ts";
 
 let api: HttpApi | undefined;

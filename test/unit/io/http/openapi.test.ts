@@ -12,7 +12,7 @@ import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import type { Key } from "../../../../src/core/ids.ts";
 import { encodeSiteRequest } from "../../../../src/core/messages/mirror.ts";
 import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
-import { ROUTES } from "../../../../src/node/io/http/routes/routes.ts";
+import { ROUTES } from "../../../../src/node/http/routes/routes.ts";
 import {
   parseRaw,
   send,

@@ -1,7 +1,7 @@
 // The API checks the path first, then the method, and then the body.
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
-import { ROUTES } from "../../../../src/node/io/http/routes/routes.ts";
+import type { HttpApi } from "../../../../src/node/http/http-api.ts";
+import { ROUTES } from "../../../../src/node/http/routes/routes.ts";
 import { send, sendBytes } from "../../../support/http/raw-http.ts";
 import { startApi } from "./api.ts";
 

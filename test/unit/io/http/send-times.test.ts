@@ -1,7 +1,7 @@
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
-import { RequestDelay } from "../../../../src/node/io/http/request/request-delay.ts";
-import { SendTimes } from "../../../../src/node/io/http/request/send-times.ts";
+import { RequestDelay } from "../../../../src/node/http/request/request-delay.ts";
+import { SendTimes } from "../../../../src/node/http/request/send-times.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 

@@ -3,9 +3,9 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import type { Config } from "../../../../src/core/config/config.ts";
 import { AppliedFiles } from "../../../../src/node/io/files/watched-files.ts";
-import { ClientBytes } from "../../../../src/node/io/http/request/client-bytes.ts";
+import { ClientBytes } from "../../../../src/node/http/request/client-bytes.ts";
 import { systemTelemetry } from "../../../../src/node/io/telemetry.ts";
-import { WorkerPool } from "../../../../src/node/io/workers/worker-pool.ts";
+import { WorkerPool } from "../../../../src/node/http/workers/worker-pool.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
 /** Holds 30 bytes, logs what the others hold, and speaks only JSON lines, whose framing every Node.js gets right. */

@@ -2,7 +2,7 @@ import { expect, test, vi } from "vitest";
 import { checkNotAbandoned } from "../../../../../src/coordinator/admission/abandoned-writes.ts";
 import type { Authentication } from "../../../../../src/core/releases/authentication.ts";
 import { parseNodeId } from "../../../../../src/core/ids.ts";
-import { AccessGate } from "../../../../../src/node/io/http/access/access-gate.ts";
+import { AccessGate } from "../../../../../src/node/http/access/access-gate.ts";
 import type { MemberView } from "../../../../../src/ports/node-view.ts";
 import type { ChangesResult, WriteRequest } from "../../../../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../../../../src/simulation/adapters/recording-telemetry.ts";

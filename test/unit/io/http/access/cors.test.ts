@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from "vitest";
-import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
 import { send, type RawRequest, type RawResponse } from "../../../../support/http/raw-http.ts";
 import { startApi } from "../api.ts";
 

@@ -1,7 +1,7 @@
 // The origin guard protects a node from cross-site requests and DNS rebinding by web pages.
 import type { OutgoingHttpHeaders } from "node:http";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
 import { send } from "../../../../support/http/raw-http.ts";
 import { startApi } from "../api.ts";
 

@@ -3,7 +3,7 @@
 import { Socket } from "node:net";
 import { expect, test } from "vitest";
 import { latin1, latin1Text } from "../../../../../src/core/encoding/bytes.ts";
-import { RequestReader } from "../../../../../src/node/io/http/direct/buffered-request.ts";
+import { RequestReader } from "../../../../../src/node/http/direct/buffered-request.ts";
 
 const GET = "GET /v1/kv/default/k HTTP/1.1\r\n";
 const PUT = "PUT /v1/kv/default/k HTTP/1.1\r\n";

@@ -12,8 +12,8 @@ import { parseActorId, parseWriteId } from "../../../../../src/core/ids.ts";
 import {
   connectionEventOf,
   readDirectly,
-} from "../../../../../src/node/io/http/direct/direct-connection.ts";
-import type { HttpApi, HttpApiOptions } from "../../../../../src/node/io/http/http-api.ts";
+} from "../../../../../src/node/http/direct/direct-connection.ts";
+import type { HttpApi, HttpApiOptions } from "../../../../../src/node/http/http-api.ts";
 import type { WriteResult } from "../../../../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../../../../src/simulation/adapters/recording-telemetry.ts";
 import { waitFor } from "../../../../support/processes/real-kv.ts";

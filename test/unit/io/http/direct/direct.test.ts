@@ -9,7 +9,7 @@ import { latin1Text } from "../../../../../src/core/encoding/bytes.ts";
 import { timestampOfMs } from "../../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../../src/core/ids.ts";
 import type { Content } from "../../../../../src/core/version/version.ts";
-import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
 import { startApi } from "../api.ts";
 import { TCP, TRANSPORTS, type Transport } from "./transports.ts";
 

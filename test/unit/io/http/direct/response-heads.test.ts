@@ -2,7 +2,7 @@
 import { STATUS_CODES } from "node:http";
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { ResponseHeads } from "../../../../../src/node/io/http/direct/response-heads.ts";
+import { ResponseHeads } from "../../../../../src/node/http/direct/response-heads.ts";
 import { forAll } from "../../../core/support/for-all.ts";
 
 const header = fc.tuple(fc.constantFrom("ETag", "Date", "Vary"), fc.constantFrom("", "a", "b"));

@@ -4,7 +4,7 @@ import {
   conditionOf,
   clientHasVersion,
   isConditionalRead,
-} from "../../../../../src/node/io/http/request/conditions.ts";
+} from "../../../../../src/node/http/request/conditions.ts";
 import { outcomeOf, thrownBy } from "../../../core/support/outcome.ts";
 import { requestWith } from "../request-with.ts";
 

@@ -1,8 +1,8 @@
 import { createHash } from "node:crypto";
 import { afterEach, expect, test } from "vitest";
 import { utf8 } from "../../../../../src/core/encoding/bytes.ts";
-import { checkDigests } from "../../../../../src/node/io/http/request/digests.ts";
-import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
+import { checkDigests } from "../../../../../src/node/http/request/digests.ts";
+import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
 import { outcomeOf, thrownBy } from "../../../core/support/outcome.ts";
 import { fetchFrom, startApi, problemOf } from "../api.ts";
 import { requestWith } from "../request-with.ts";

@@ -1,7 +1,7 @@
 import { Socket } from "node:net";
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../../src/core/encoding/bytes.ts";
-import { derivedWriteIdOf } from "../../../../../src/node/io/http/request/idempotency-key.ts";
+import { derivedWriteIdOf } from "../../../../../src/node/http/request/idempotency-key.ts";
 import { INITIAL_CONFIG } from "../api.ts";
 
 const UUID = "7f3c2a10-5b1e-4c7d-9a44-0e8f6d2b1c55";

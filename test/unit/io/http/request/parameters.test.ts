@@ -7,7 +7,7 @@ import {
   parseQuery,
   requestIdOf,
   writeIdOf,
-} from "../../../../../src/node/io/http/request/parameters.ts";
+} from "../../../../../src/node/http/request/parameters.ts";
 import { forAll } from "../../../core/support/for-all.ts";
 import { outcomeOf, thrownBy } from "../../../core/support/outcome.ts";
 import { requestWith } from "../request-with.ts";

@@ -2,8 +2,8 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { base64url, latin1Text, utf8 } from "../../../../../src/core/encoding/bytes.ts";
-import { routeOf } from "../../../../../src/node/io/http/routes/routes.ts";
-import { parseKeyTarget } from "../../../../../src/node/io/http/request/target.ts";
+import { routeOf } from "../../../../../src/node/http/routes/routes.ts";
+import { parseKeyTarget } from "../../../../../src/node/http/request/target.ts";
 import { bucketName, bytes, charOf } from "../../../core/support/arbitraries.ts";
 import { forAll } from "../../../core/support/for-all.ts";
 import { outcomeOf, thrownBy } from "../../../core/support/outcome.ts";

@@ -2,8 +2,8 @@
 import type { IncomingMessage } from "node:http";
 import fc from "fast-check";
 import { afterEach, describe, expect, test } from "vitest";
-import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
-import { Timing, traceparentOf } from "../../../../../src/node/io/http/request/trace.ts";
+import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
+import { Timing, traceparentOf } from "../../../../../src/node/http/request/trace.ts";
 import { RecordingTelemetry } from "../../../../../src/simulation/adapters/recording-telemetry.ts";
 import { charOf } from "../../../core/support/arbitraries.ts";
 import { forAll } from "../../../core/support/for-all.ts";

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { parseHttpDate } from "../../../../../src/node/io/http/request/conditions.ts";
-import { HttpDates } from "../../../../../src/node/io/http/response/http-dates.ts";
+import { parseHttpDate } from "../../../../../src/node/http/request/conditions.ts";
+import { HttpDates } from "../../../../../src/node/http/response/http-dates.ts";
 import { forAll } from "../../../core/support/for-all.ts";
 
 test("HttpDates formats a time like Date.toUTCString, regardless of earlier calls", () => {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { isoTime } from "../../../../../src/node/io/http/response/iso-time.ts";
+import { isoTime } from "../../../../../src/node/http/response/iso-time.ts";
 
 const mismatches = (times: readonly number[]): readonly number[] =>
   times.filter((ms) => isoTime(ms) !== new Date(ms).toISOString());

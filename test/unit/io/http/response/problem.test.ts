@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { ERROR_DOCS } from "../../../../../src/core/error-docs.ts";
 import { ERROR_REASONS, ERRORS, isErrorCode, KvError } from "../../../../../src/core/errors.ts";
-import { problemBody, problemHeaders } from "../../../../../src/node/io/http/response/problem.ts";
+import { problemBody, problemHeaders } from "../../../../../src/node/http/response/problem.ts";
 
 const CODES = Object.keys(ERRORS).filter(isErrorCode);
 

@@ -7,7 +7,7 @@ import { defaultBucketProperties } from "../../../../../src/core/buckets/bucket-
 import { timestampOfMs } from "../../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../../src/core/ids.ts";
 import { dotText } from "../../../../../src/core/version/dot.ts";
-import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
 import type { Version } from "../../../../../src/core/version/version.ts";
 import type { ReadResult, WriteRequest } from "../../../../../src/ports/operations.ts";
 import { fetchFrom, startApi } from "../api.ts";

@@ -7,7 +7,7 @@ import { utf8, utf8Text } from "../../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../../src/core/errors.ts";
 import { timestampOfMs } from "../../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../../src/core/ids.ts";
-import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
 import type { BatchRequest, BatchResult } from "../../../../../src/ports/operations.ts";
 import { fetchFrom, startApi } from "../api.ts";
 

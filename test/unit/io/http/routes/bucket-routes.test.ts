@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
 import { parseBucketName } from "../../../../../src/core/ids.ts";
 import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
-import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
 import { inMemoryConfigChanges, fetchFrom, INITIAL_CONFIG, startApi, problemOf } from "../api.ts";
 
 let api: HttpApi | undefined;

@@ -5,7 +5,7 @@ import { KvError } from "../../../../../src/core/errors.ts";
 import { timestampOfMs } from "../../../../../src/core/hlc.ts";
 import { parseKey } from "../../../../../src/core/ids.ts";
 import type { Version } from "../../../../../src/core/version/version.ts";
-import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
 import type { Change, ChangesRequest, ChangesResult } from "../../../../../src/ports/operations.ts";
 import { longestChangesRequest } from "../../../../support/longest-changes-request.ts";
 import { fetchFrom, startApi, problemOf } from "../api.ts";

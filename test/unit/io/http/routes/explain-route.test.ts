@@ -4,7 +4,7 @@ import { defaultBucketProperties } from "../../../../../src/core/buckets/bucket-
 import { utf8Text } from "../../../../../src/core/encoding/bytes.ts";
 import { timestampOfMs, type HlcTimestamp } from "../../../../../src/core/hlc.ts";
 import { parseActorId, parseNodeId, parseWriteId, parseZone } from "../../../../../src/core/ids.ts";
-import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
 import type {
   ExplainRequest,
   ExplainResult,

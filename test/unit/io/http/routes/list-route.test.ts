@@ -4,7 +4,7 @@ import { KvError } from "../../../../../src/core/errors.ts";
 import { timestampOfMs } from "../../../../../src/core/hlc.ts";
 import { parseActorId, parseKey, parseWriteId } from "../../../../../src/core/ids.ts";
 import type { Version } from "../../../../../src/core/version/version.ts";
-import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
 import type { ListRequest, ListResult, ReadResult } from "../../../../../src/ports/operations.ts";
 import { fetchFrom, startApi } from "../api.ts";
 

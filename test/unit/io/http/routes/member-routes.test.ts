@@ -3,7 +3,7 @@
 // rebalance in progress.
 import { afterEach, describe, expect, test } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
-import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
 import { inMemoryConfigChanges, fetchFrom, INITIAL_CONFIG, startApi, problemOf } from "../api.ts";
 
 const THREE_MEMBERS = ["n1", "n2", "n3"].map((id, at) => ({

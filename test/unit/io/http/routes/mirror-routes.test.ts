@@ -10,7 +10,7 @@ import { parseBucketName, parseKey } from "../../../../../src/core/ids.ts";
 import type { Mirror } from "../../../../../src/core/mirror/mirror.ts";
 import type { MirrorStatus } from "../../../../../src/core/mirror/status.ts";
 import type { KvRecord } from "../../../../../src/core/version/record.ts";
-import { KnownUsers } from "../../../../../src/node/io/http/access/known-users.ts";
+import { KnownUsers } from "../../../../../src/node/http/access/known-users.ts";
 import { systemClock } from "../../../../../src/node/io/system-clock.ts";
 import type { Mirrors } from "../../../../../src/ports/mirrors.ts";
 import type { ReadResult } from "../../../../../src/ports/operations.ts";

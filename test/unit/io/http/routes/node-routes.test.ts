@@ -7,7 +7,7 @@ import { ERRORS } from "../../../../../src/core/errors.ts";
 import { FORMAT_RELEASE } from "../../../../../src/core/releases/features.ts";
 import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
 import { finaliseChange } from "../../../../../src/core/layout/finalisation.ts";
-import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
 import type { NodeView } from "../../../../../src/ports/node-view.ts";
 import { fetchFrom, INITIAL_CONFIG, startApi, MEMBER_RELEASES } from "../api.ts";
 

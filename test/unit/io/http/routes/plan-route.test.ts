@@ -4,7 +4,7 @@ import { changedConfig, type ConfigChange } from "../../../../../src/core/layout
 import type { ClusterConfig } from "../../../../../src/core/layout/cluster-config.ts";
 import { parseNodeId } from "../../../../../src/core/ids.ts";
 import { LATE_PEER, SILENT_PEER } from "../../../../../src/core/membership/failure-detector.ts";
-import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
+import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
 import { configWithVoters, fetchFrom, INITIAL_CONFIG, startApi, problemOf } from "../api.ts";
 
 const FOUR_MEMBERS = "n1=h1:1,n2=h2:2,n3=h3:3,n4=h4:4";

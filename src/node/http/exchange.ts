@@ -1,0 +1,560 @@
+import { IncomingMessage, ServerResponse } from "node:http";
+import { pipeline } from "node:stream";
+import { latin1Text } from "../../core/encoding/bytes.ts";
+import { KvError, type Outcome } from "../../core/errors.ts";
+import { inDoubt } from "../../core/in-doubt.ts";
+import { parseTraceparent, traceFields } from "../../core/trace-context.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Span, Tracer } from "../../ports/tracing.ts";
+import { OPEN_ACCESS, type RequestAccess } from "./access/request-access.ts";
+import { UNCOUNTED_BYTES_MAX, type ClientBytes, type LargeBody } from "./request/client-bytes.ts";
+import type { HttpResponder } from "./response/http-responder.ts";
+import type { HttpDates } from "./response/http-dates.ts";
+import { PROBLEM_TYPE, problemBody, problemHeaders } from "./response/problem.ts";
+import { Timing, traceparentOf } from "./request/trace.ts";
+import { ResponseStream } from "./response/response-stream.ts";
+import { closeLingering } from "./lingering-close.ts";
+import type { RequestHead } from "./request/request-head.ts";
+import { BufferedRequest } from "./direct/buffered-request.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type { RelayedClient } from "./request/relayed-client.ts";
+import { RequestDelay } from "./request/request-delay.ts";
+import { receivedArrival, type SendTimes } from "./request/send-times.ts";
+
+/** A body up to this size is copied behind the headers, and both are sent in one write; see `#writeBody`. */
+const SINGLE_WRITE_BYTES_MAX = 16 * 1024;
+/**
+ * A stored value may be untrusted HTML. These headers stop a browser from running its scripts or loading its resources,
+ * and stop other origins from loading it as an image or script.
+ */
+export const VALUE_SECURITY_HEADERS: readonly string[] = Object.entries({
+  "X-Content-Type-Options": "nosniff",
+  "Content-Security-Policy": "sandbox; default-src 'none'",
+  "Cross-Origin-Resource-Policy": "same-origin",
+}).flat();
+
+/**
+ * How far a request and its response have got. A response counts from when its headers are written, even if they are
+ * still queued; `Exchange.isSent` says whether all of it has left.
+ *
+ *                         no response yet   response written
+ *     request incomplete  awaits-body       responded-early
+ *     request complete    in-progress       responded
+ */
+type Progress = "awaits-body" | "in-progress" | "responded-early" | "responded";
+
+/**
+ * One HTTP request and its response, as the routes see them. It hides which of the two parsers read the request: the
+ * fast path, whose `BufferedRequest` has its whole body, or node:http, whose body is a stream.
+ *
+ * It also does what every response needs: it adds the common headers, checks again that the user may see the result of
+ * a read, and turns errors into problem documents (RFC 9457).
+ *
+ * It counts large bodies against the byte budget (`ClientBytes`), the limit on memory that clients can tie up:
+ *
+ * - Request: `readBody` first reserves the announced size (`reserveBody`), which may wait. It then counts each chunk
+ *   that it has to collect from the stream (`holdBody`), which may fail. `releaseBody` undoes both.
+ * - Response: `checkResponseBudget` rejects a read if the budget is exhausted. `#holdResponse` counts what is unsent.
+ *
+ * An exchange ends with `respond` or `openStream` (the handler's result), `fail` (the handler threw), or `refuse` (the
+ * server gives up on a malformed or slow request while the handler still waits for it).
+ */
+export class Exchange {
+  readonly request: RequestHead;
+  readonly requestId: string;
+  /**
+   * A lower bound on when the client sent the request ({@link SendTimes}). Replicas remember write ids for a limited
+   * time, so they must know how old a write may be.
+   */
+  readonly sentAfter: Instant;
+  readonly receivedAt: Instant;
+  readonly delay: RequestDelay;
+  /** The request's trace context, if it is valid. */
+  readonly traceparent: string | undefined;
+  /** Set if the request is sampled. It ends when the response starts. */
+  span: Span | undefined;
+  readonly timing = new Timing();
+  /** Replaced when the request is authenticated. */
+  access: RequestAccess = OPEN_ACCESS;
+  /** The name of the user who was authenticated when the request began. */
+  user: string | undefined;
+  /** The security headers for a response with a body. */
+  securityHeaders = VALUE_SECURITY_HEADERS;
+  /**
+   * A mirror replicates a bucket between clusters, called sites. With the header `Quorate-Mirror`, a client demands the
+   * site that accepts the mirror's writes. This is set for such a request, and returns an error if this site does not
+   * accept them now.
+   */
+  siteRefusal: (() => KvError | undefined) | undefined;
+  /** The request is no longer waiting for earlier requests on its connection. */
+  hasBegun = false;
+  /** Undefined for a `BufferedRequest`. */
+  readonly #incoming: IncomingMessage | undefined;
+  readonly #response: HttpResponder;
+  readonly #nodeClosesConnection: () => boolean;
+  readonly #clientBytes: ClientBytes;
+  readonly #sendTimes: SendTimes;
+  /** The request may have waited in its socket while this process was frozen. */
+  readonly #isAfterPause: boolean;
+  readonly #hasClosedAtWorker: boolean;
+  readonly #dates: HttpDates;
+  readonly #corsHeaders: readonly string[];
+
+  // The request body.
+  /** The request has no body, or the body has been read completely. */
+  #hasWholeBody: boolean;
+  #heldBodyBytes = 0;
+  #releaseReservation: (() => void) | undefined;
+  #reservationWaitMs = 0;
+
+  // The response.
+  #isExemptFromBudget = false;
+  #isLastOnConnection: boolean;
+  #stream: ResponseStream | "unopened" | "ends-when-opened" = "unopened";
+  /** {@link refuse} has responded, so the handler's own response must be dropped. */
+  #isRefused = false;
+  /** For the span. */
+  #errorCode: string | undefined;
+
+  constructor(opts: {
+    request: IncomingMessage | BufferedRequest;
+    response: HttpResponder;
+    requestId: string;
+    /** Called when the response starts. True, for example, in a drain, so that the client reconnects elsewhere. */
+    nodeClosesConnection: () => boolean;
+    clientBytes: ClientBytes;
+    sendTimes: SendTimes;
+    dates: HttpDates;
+    corsHeaders: readonly string[];
+    /** Set if a worker process has accepted the request and relayed it to this, the main process. */
+    relayed?: RelayedClient | undefined;
+  }) {
+    const { request } = opts;
+    this.request = request;
+    this.#incoming = request instanceof BufferedRequest ? undefined : request;
+    this.#hasWholeBody = this.#incoming === undefined;
+    // After a request that offers an upgrade, node:http drops the bytes that arrived with it and reports no parse error
+    // in the next request. The client would wait for a response that never comes.
+    this.#isLastOnConnection = this.#incoming?.headers.upgrade !== undefined;
+    this.requestId = opts.requestId;
+    this.traceparent = traceparentOf(request);
+    this.#response = opts.response;
+    this.#nodeClosesConnection = opts.nodeClosesConnection;
+    this.#clientBytes = opts.clientBytes;
+    this.#sendTimes = opts.sendTimes;
+    const now = opts.sendTimes.now();
+    const relayed = opts.relayed && receivedArrival(opts.relayed.arrival, now);
+    this.receivedAt = relayed?.receivedAt ?? now;
+    this.sentAfter = relayed?.sentAfter ?? opts.sendTimes.sentAfter(request.socket);
+    this.#isAfterPause = relayed?.showsDelay ?? opts.sendTimes.isAfterPause(this.receivedAt);
+    this.#hasClosedAtWorker = opts.relayed?.hasClosed === true;
+    const arrival = { now, sentAfter: this.sentAfter, stallEndedAt: relayed?.stallEndedAt };
+    this.delay = new RequestDelay(arrival, opts.sendTimes);
+    this.#dates = opts.dates;
+    this.#corsHeaders = opts.corsHeaders;
+  }
+
+  /** Starts the request's span. It names the route, because the path contains the key. */
+  trace(tracer: Tracer, route: string): void {
+    const { request, requestId, traceparent } = this;
+    const { method = "" } = request;
+    const state = request.headers["tracestate"]?.toString();
+    const parent =
+      traceparent === undefined ? undefined : { ...parseTraceparent(traceparent), state };
+    this.span = tracer.serve(`${method} ${route}`, parent, {
+      "http.request.method": method,
+      "http.route": route,
+      "quorate.request_id": requestId,
+    });
+  }
+
+  // The state of the request and its connection.
+
+  get progress(): Progress {
+    if (this.#response.headersSent)
+      return this.#isRequestComplete ? "responded" : "responded-early";
+    return this.#isRequestComplete ? "in-progress" : "awaits-body";
+  }
+
+  /** `request.complete` becomes true only a moment after node:http has handed over the last byte. */
+  get #isRequestComplete(): boolean {
+    return this.#hasWholeBody || this.incoming.complete;
+  }
+
+  /** The whole response has been handed to the operating system. */
+  get isSent(): boolean {
+    return this.#response.writableFinished;
+  }
+
+  onceSent(then: () => void): void {
+    this.#response.once("finish", then);
+  }
+
+  /**
+   * Whether this pipelined request may start before the previous one has its response. Only reads may overlap (RFC
+   * 9112, section 9.3.2), because a client expects a write and the request after it to take effect in order.
+   */
+  mayOverlap(before: Exchange): boolean {
+    return before.isSent || (before.hasBegun && before.#isRead && this.#isRead);
+  }
+
+  get #isRead(): boolean {
+    const { method, url = "" } = this.request;
+    if (method === "POST") return url.startsWith("/v1/transaction/read");
+    return method === "GET" || method === "HEAD";
+  }
+
+  /**
+   * The client has closed its side of the connection. It may still read (a half-close) or be gone, and TCP does not say
+   * which. So it gets its response, but the node does not wait for changes on its behalf.
+   */
+  get hasClientClosed(): boolean {
+    const { socket } = this.request;
+    return socket.readableEnded || socket.destroyed || this.#hasClosedAtWorker;
+  }
+
+  get isAbandoned(): boolean {
+    return this.hasClientClosed && this.delay.isHeldUp;
+  }
+
+  denial(): KvError | undefined {
+    try {
+      this.access.recheckAll();
+      return undefined;
+    } catch (error) {
+      if (error instanceof KvError) return error;
+      throw error;
+    }
+  }
+
+  awaitClose(): Promise<void> | undefined {
+    return this.delay.awaitClose();
+  }
+
+  /**
+   * The request may be stale: it may have waited while this process was paused, or its client has given up. Such a
+   * write may be meant for a removed bucket of the same name (`reused-names.ts`).
+   */
+  get showsDelay(): boolean {
+    return this.#isAfterPause || this.hasClientClosed;
+  }
+
+  /** @throws KvError from {@link siteRefusal} */
+  checkSite(): void {
+    const refusal = this.siteRefusal?.();
+    if (refusal !== undefined) throw refusal;
+  }
+
+  // The request body.
+
+  /**
+   * Waits until the announced size of a large body is reserved.
+   * @throws KvError `overloaded` if none becomes available in time
+   */
+  async reserveBody(body: LargeBody): Promise<void> {
+    const begun = performance.now();
+    this.#releaseReservation = await this.#clientBytes.reserve(this.incoming, body, this.user);
+    this.#reservationWaitMs = Math.round(performance.now() - begun);
+  }
+
+  /**
+   * Sends `100 Continue` if the client is waiting for it. An HTTP/1.0 client would mistake it for the final response.
+   */
+  sendContinue(): void {
+    const { headers, httpVersion } = this.request;
+    if (headers.expect !== undefined && httpVersion !== "1.0") this.#serverResponse.writeContinue();
+  }
+
+  /** @param length 0 if unknown. @returns undefined unless exactly the whole body is buffered; read the stream then */
+  takeBody(length: number): Uint8Array | undefined {
+    const { request } = this;
+    if (request instanceof BufferedRequest) return request.takeBody();
+    if (length === 0 || this.incoming.readableLength !== length) return undefined;
+    this.#hasWholeBody = true;
+    const body: Uint8Array = this.incoming.read();
+    return body;
+  }
+
+  /** The node:http request, for reading its body as a stream. */
+  get incoming(): IncomingMessage {
+    if (this.#incoming === undefined) throw new Error("a buffered request has no body stream");
+    return this.#incoming;
+  }
+
+  /**
+   * Counts a chunk of the body against the byte budget until {@link releaseBody}.
+   * @param outcome the outcome to report in the error
+   * @returns an error if other requests have exhausted the budget; this body's own bytes never do
+   */
+  holdBody(bytes: number, outcome: Outcome): KvError | undefined {
+    const refusal = this.#clientBytes.refusal(outcome, this.user, this.#heldBodyBytes);
+    if (refusal !== undefined) return refusal;
+    this.#heldBodyBytes += bytes;
+    this.#clientBytes.holdBody(bytes, this.user);
+    return undefined;
+  }
+
+  /** The client's timeout minus the time spent waiting for byte budget. */
+  timeoutLeft(timeoutMs: number | undefined): number | undefined {
+    return timeoutMs === undefined ? undefined : Math.max(1, timeoutMs - this.#reservationWaitMs);
+  }
+
+  /** Returns the body's share of the byte budget once the request has been handled. */
+  releaseBody(): void {
+    if (this.#heldBodyBytes > 0) this.#clientBytes.releaseBody(this.#heldBodyBytes, this.user);
+    this.#heldBodyBytes = 0;
+    this.#releaseReservation?.();
+  }
+
+  /**
+   * Marks a request that ends with its headers as complete. The empty read stops node:http from draining the request
+   * after the response, which would cost a full set of stream events.
+   */
+  markBodyless(): void {
+    this.#hasWholeBody = true;
+    this.#incoming?.read(0);
+  }
+
+  // The response.
+
+  /**
+   * {@link respond} calls this for a GET. A route whose response may be large calls it before it does the work.
+   * @throws KvError `overloaded` if there is no byte budget for a large response
+   */
+  checkResponseBudget(): void {
+    const refusal = this.#clientBytes.refusal("not-applied", this.user);
+    if (refusal !== undefined) throw refusal;
+  }
+
+  /** Exempts the response from the byte budget. Monitoring and error responses are needed most when it is exhausted. */
+  exemptFromBudget(): void {
+    this.#isExemptFromBudget = true;
+  }
+
+  /** Closes the connection after this response, for example because the input after this request is invalid. */
+  closeAfterwards(): void {
+    this.#isLastOnConnection = true;
+  }
+
+  /**
+   * Sends the response.
+   * @param headers flat name-value pairs; length, ids, timing and connection are added
+   */
+  respond(status: number, headers: string[], body?: Uint8Array | string): void {
+    // The request was already rejected as malformed or too slow, without the handler's knowledge.
+    if (this.#isRefused) return;
+    // The user or the site may have lost its rights while a read waited. A write is not checked again: it has taken
+    // effect by now, so its client must get the result.
+    if (status < 400 && this.#isRead) {
+      this.access.recheck();
+      this.checkSite();
+    }
+    if (body !== undefined && this.#needsResponseBudget(body)) this.checkResponseBudget();
+    if (!this.#isRequestComplete) this.#discardBody();
+    this.#writeHead(status, headers, body);
+    if (body === undefined || this.request.method === "HEAD") this.#response.end();
+    else this.#writeBody(body);
+  }
+
+  /**
+   * Only a GET can be refused here. A write has taken effect, so its response must be sent, and reads by POST check the
+   * budget in their routes.
+   */
+  #needsResponseBudget(body: Uint8Array | string): boolean {
+    if (this.#isExemptFromBudget || this.request.method !== "GET") return false;
+    return body.length > UNCOUNTED_BYTES_MAX || this.#isQueued;
+  }
+
+  /** The response is queued behind earlier ones on its connection. Many small responses can accumulate this way. */
+  get #isQueued(): boolean {
+    return this.#response.socket === null;
+  }
+
+  /** For a response that is sent while the client may still be sending the body. */
+  #discardBody(): void {
+    const { incoming } = this;
+    incoming.removeAllListeners("data");
+    incoming.resume();
+    // node:http calls this after the last response of a connection, and has no option for a lingering close.
+    const { socket } = incoming;
+    socket.destroySoon = (): void => closeLingering(socket);
+  }
+
+  /** Also notes the time: the client's next request on this connection gets its {@link sentAfter} from it. */
+  #writeHead(status: number, headers: string[], body?: Uint8Array | string): void {
+    this.#sendTimes.responding(this.request.socket);
+    headers.push("KV-Request-Id", this.requestId, "Server-Timing", this.timing.text());
+    // node:http's cached date can be slightly old, and Last-Modified must not be later than Date.
+    headers.push("Date", this.#dates.now());
+    if (this.traceparent !== undefined) headers.push("traceparent", this.traceparent);
+    if (this.#isLastOnConnection || this.#nodeClosesConnection())
+      headers.push("Connection", "close");
+    if (this.#corsHeaders.length > 0) headers.push(...this.#corsHeaders);
+    if (body !== undefined) {
+      headers.push(...this.securityHeaders);
+      const length = typeof body === "string" ? Buffer.byteLength(body) : body.length;
+      headers.push("Content-Length", String(length));
+    }
+    this.#response.writeHead(status, headers);
+    if (this.span !== undefined) this.#endSpan(this.span, status);
+  }
+
+  /** By OpenTelemetry's conventions, a status below 500 is not an error of the server. */
+  #endSpan(span: Span, status: number): void {
+    span.set({ "http.response.status_code": status });
+    if (this.#errorCode !== undefined) span.set({ "quorate.error_code": this.#errorCode });
+    span.end(status >= 500 ? (this.#errorCode ?? String(status)) : undefined);
+  }
+
+  /**
+   * Writes a short binary body as latin1 text, which node:http concatenates with the headers. Corking and writing
+   * before `end` sends both in one plain write; `end(text)` would add an empty chunk and need a writev.
+   */
+  #writeBody(body: Uint8Array | string): void {
+    if (typeof body === "string" || body.length > SINGLE_WRITE_BYTES_MAX) {
+      this.#response.end(body);
+      this.#holdResponse();
+      return;
+    }
+    this.#response.cork();
+    this.#response.write(latin1Text(body), "latin1");
+    this.#response.uncork();
+    this.#response.end();
+    if (this.#isQueued) this.#holdResponse();
+  }
+
+  /** Counts the unsent part of the response against the byte budget until the client has read it. */
+  #holdResponse(): void {
+    const bytes = this.#response.writableLength;
+    if (bytes <= UNCOUNTED_BYTES_MAX && !this.#isQueued) return;
+    const { socket } = this.request;
+    if (socket.destroyed) return;
+    this.#clientBytes.holdResponse(socket, bytes, this.user);
+    this.onceSent(() => this.#clientBytes.releaseResponse(socket, bytes, this.user));
+  }
+
+  // Relayed and streamed responses.
+
+  /**
+   * In a worker process: sends the main process's response to a request that was relayed to it. That response already
+   * has the common headers. Only a request that node:http has parsed can get a stream.
+   */
+  respondRelayed(status: number, headers: string[], body: Uint8Array | IncomingMessage): void {
+    const isStream = body instanceof IncomingMessage;
+    if (this.#isRefused) {
+      if (isStream) body.destroy();
+      return;
+    }
+    if (!isStream && body.length > UNCOUNTED_BYTES_MAX && this.#isRead) this.checkResponseBudget();
+    // The rest of the request is discarded below, so the connection cannot be reused.
+    if (!this.#isRequestComplete) this.#isLastOnConnection = true;
+    // Stop forwarding the request's body, which is no longer wanted.
+    this.#incoming?.unpipe().resume();
+    if (!this.#isRequestComplete) this.#discardBody();
+    this.#sendTimes.responding(this.request.socket);
+    if (this.#isLastOnConnection || this.#nodeClosesConnection())
+      headers.push("Connection", "close");
+    this.#response.writeHead(status, headers);
+    if (!isStream) return this.#writeBody(body);
+    if (!body.complete) this.#serverResponse.flushHeaders();
+    // After a failure on either side, both are destroyed.
+    pipeline(body, this.#serverResponse, () => {});
+  }
+
+  /**
+   * Starts a streamed response.
+   * @param headers as for {@link respond}
+   */
+  openStream(headers: string[]): ResponseStream {
+    if (!this.#isRefused) {
+      this.#writeHead(200, [...headers, ...VALUE_SECURITY_HEADERS]);
+      this.#serverResponse.flushHeaders();
+    }
+    const stream = new ResponseStream(this.#serverResponse, {
+      socket: this.request.socket,
+      clientBytes: this.#clientBytes,
+      user: this.user,
+    });
+    if (this.#stream === "ends-when-opened") stream.end();
+    this.#stream = stream;
+    return stream;
+  }
+
+  /**
+   * For a node that drains. Ends a streamed response, which would otherwise stay open for as long as the client likes.
+   * A stream that is opened later ends at once.
+   */
+  endStream(): void {
+    if (this.#stream instanceof ResponseStream) this.#stream.end();
+    else this.#stream = "ends-when-opened";
+  }
+
+  /**
+   * For a half-close. Unlike {@link endStream}, it spares a stream that is not open yet: that still sends its first
+   * page, and then sees {@link hasClientClosed}.
+   */
+  endOpenStream(): void {
+    if (this.#stream instanceof ResponseStream) this.#stream.end();
+  }
+
+  get #serverResponse(): ServerResponse {
+    if (this.#response instanceof ServerResponse) return this.#response;
+    throw new Error("a buffered request cannot have a streamed response");
+  }
+
+  // Error responses.
+
+  /** Sends an error response. Anything but a KvError is a bug: it is logged in full, and the client gets `internal`. */
+  fail(error: unknown, { log, metrics }: Telemetry): void {
+    if (this.#isRefused) return;
+    const known =
+      error instanceof KvError
+        ? error
+        : new KvError("internal", "unexpected error; search the node's log for this request id");
+    metrics.problems.with(known.code).add();
+    if (known.code === "internal") {
+      const { requestId, traceparent, span } = this;
+      log.error({ err: error, requestId, traceparent, ...traceFields(span, traceparent) }, "bug");
+    }
+    if (this.#response.headersSent) this.#response.destroy();
+    else if (this.#isRequestComplete) this.#respondWithProblem(known);
+    else {
+      // Wait one event loop turn, so that a body that arrived with the headers is parsed and the connection can stay
+      // open.
+      setImmediate(() => {
+        if (!this.#isRefused) this.#respondWithProblem(known);
+      });
+    }
+  }
+
+  /** Sends an error on behalf of the handler, which is still waiting for the rest of the request. */
+  refuse(error: KvError): void {
+    this.#respondWithProblem(error);
+    this.#isRefused = true;
+    // The handler may never finish, because node:http emits no more request events after the response.
+    this.releaseBody();
+  }
+
+  #respondWithProblem(raised: KvError): void {
+    this.exemptFromBudget();
+    // A 404 is the result of a read too, so it needs the same check of the site as a value.
+    const isReadResult = raised.code === "key-not-found" && this.#isRead;
+    const siteError = isReadResult ? this.siteRefusal?.() : undefined;
+    const cause = siteError ?? raised;
+    // `inDoubt` changes the error's outcome to `unknown`.
+    const error = this.#isRetriedWrite ? inDoubt(cause) : cause;
+    this.#errorCode = error.code;
+    const headers = [...problemHeaders(error), "Content-Type", PROBLEM_TYPE];
+    const body = problemBody(error, this.requestId);
+    // The rest of this request is discarded, so the connection cannot be reused.
+    if (!this.#isRequestComplete) this.#isLastOnConnection = true;
+    // After a mirror's failover, DNS or a load balancer may send a new connection to the site that accepts writes.
+    if (error.code === "bucket-read-only") this.#isLastOnConnection = true;
+    this.respond(error.status, headers, body);
+  }
+
+  /** The request is a retried write, so an earlier attempt may have been applied even if this one fails. */
+  get #isRetriedWrite(): boolean {
+    return !this.#isRead && Number(this.request.headers["kv-attempt"]) >= 2;
+  }
+}

@@ -1,0 +1,82 @@
+import { concatBytes, EMPTY_BYTES } from "../../core/encoding/bytes.ts";
+import { KvError, type Outcome } from "../../core/errors.ts";
+import { UNCOUNTED_BYTES_MAX } from "./request/client-bytes.ts";
+import type { Exchange } from "./exchange.ts";
+
+interface BodyLimits {
+  readonly bytesMax: number;
+  /** Replaces the error `value-too-large`. */
+  readonly tooLarge?: () => KvError;
+  /** The outcome to report if the byte budget is exhausted. */
+  readonly refused?: Outcome;
+  /** The client's timeout, which also limits how long a large body waits for byte budget. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/**
+ * Reads a request's whole body, at most `bytesMax`. A large body first waits for the byte budget (`ClientBytes`).
+ *
+ * @throws KvError `value-too-large`, or the error of `tooLarge`, as soon as the body is certain to be too large;
+ * `overloaded`. The rest of the body is not read then.
+ */
+export async function readBody(exchange: Exchange, limits: BodyLimits): Promise<Uint8Array> {
+  const { request } = exchange;
+  const announced = Number(request.headers["content-length"] ?? 0);
+  if (announced > limits.bytesMax) throw tooLargeError(limits);
+  if (announced > UNCOUNTED_BYTES_MAX) {
+    const { refused = "not-applied", timeoutMs } = limits;
+    await exchange.reserveBody({ bytes: announced, timeoutMs, refused });
+  }
+  exchange.sendContinue();
+  // A body that arrived together with the headers is available after one microtask. Reading it directly makes a PUT a
+  // tenth cheaper than using stream events.
+  await Promise.resolve();
+  const body =
+    exchange.takeBody(announced) ??
+    (await collect(exchange, limits).finally(exchange.delay.beginClientWait()));
+  // The request was rejected while its body was arriving. Later chunks were discarded, so the body is incomplete.
+  if (exchange.progress === "responded")
+    throw new KvError("request-timeout", "the request was rejected while its body was arriving");
+  // A client can send its body slowly, and the user may have lost access in the meantime.
+  exchange.access.recheck();
+  return body;
+}
+
+function tooLargeError({ bytesMax, tooLarge }: BodyLimits): KvError {
+  return tooLarge?.() ?? new KvError("value-too-large", `the body has more than ${bytesMax} bytes`);
+}
+
+/** Reads a body that has not arrived completely yet from its stream. */
+function collect(exchange: Exchange, limits: BodyLimits): Promise<Uint8Array> {
+  const { bytesMax, refused = "not-applied" } = limits;
+  const request = exchange.incoming;
+  return new Promise((resolve, reject) => {
+    const chunks: Uint8Array[] = [];
+    let length = 0;
+    const refuse = (error: KvError): void => {
+      request.removeAllListeners("data");
+      request.pause();
+      reject(error);
+    };
+    request.on("data", (chunk: Uint8Array) => {
+      length += chunk.length;
+      if (length > bytesMax) return refuse(tooLargeError(limits));
+      if (length > UNCOUNTED_BYTES_MAX) {
+        const refusal = exchange.holdBody(chunk.length, refused);
+        if (refusal !== undefined) return refuse(refusal);
+      }
+      chunks.push(chunk);
+    });
+    request.on("end", () => {
+      // An idle connection retains its latest request, and these listeners would retain two copies of the value.
+      for (const event of ["data", "end", "error"]) request.removeAllListeners(event);
+      if (request.rawTrailers.length > 0) {
+        reject(new KvError("request-invalid", "trailer fields after the body are not supported"));
+        return;
+      }
+      const [only = EMPTY_BYTES] = chunks;
+      resolve(chunks.length < 2 ? only : concatBytes(chunks));
+    });
+    request.on("error", () => reject(new KvError("request-invalid", "the body is incomplete")));
+  });
+}

@@ -1,0 +1,459 @@
+import type { Durability } from "../../../core/buckets/bucket.ts";
+import { integerOf } from "../../../core/encoding/integer-text.ts";
+import { KvError, excerpt } from "../../../core/errors.ts";
+import { KEY_BYTES_MAX, parseWriteId, type Key, type WriteId } from "../../../core/ids.ts";
+import { TTL_FORM, ttlSecondsOf } from "../../../core/version/ttl-text.ts";
+import { CONTENT_HEADER_LENGTH_MAX } from "../../../core/version/version.ts";
+import { DEBUG_SECONDS_MAX, debugSecondsOf } from "../../../ports/debug.ts";
+import { LIST_LIMIT_MAX, type QuorumChoice } from "../../../ports/operations.ts";
+import { queryBytes } from "./target.ts";
+import type { RequestHead } from "./request-head.ts";
+import { isKeyOperation, KEY_OPERATIONS, type KeyOperation } from "../../../core/key-operations.ts";
+import { PARTITION_COUNT, type ListSegment } from "../../../core/partition.ts";
+
+// Parses the query parameters and the KV-* headers of all routes. Each kind of request has a list of the parameters
+// that it takes, and any other is rejected, so that a misspelt one is never silently ignored.
+
+/** The query parameters of all routes. Those that a request does not take have their defaults. */
+export interface Parameters {
+  readonly r: QuorumChoice | undefined;
+  readonly w: QuorumChoice | undefined;
+  readonly timeoutMs: number | undefined;
+  readonly durability: Durability | undefined;
+  readonly ttlSeconds: number | undefined;
+  /** For a put: the key's value, if it has one, passes its expiry on. */
+  readonly keepTtl?: true | undefined;
+  readonly restoreStart?: number | undefined;
+  /** For a touch, the write that changes only a value's TTL: `ttl=none`. */
+  readonly removesTtl: boolean;
+  /** For a counter: the number to add, and the bounds of the result. */
+  readonly increment: number | undefined;
+  readonly min: number | undefined;
+  readonly max: number | undefined;
+  /** Selects one of a key's concurrent values (siblings) by its dot: the writer's id and its timestamp. */
+  readonly version: string | undefined;
+  readonly explain: ExplainChoice | undefined;
+  /** For a read: a long poll, until there is a change. For a put: wait until the key has no value, as for a lock. */
+  readonly wait: boolean;
+  /** For a conditional put: its TTL is an exclusive lease. */
+  readonly lease: boolean;
+  /** For the change feed: the cursor to resume from, or `now`. For a mirror's recent keys: a time. */
+  readonly since: string | undefined;
+  /** The key prefix, as bytes. */
+  readonly prefix: Uint8Array | undefined;
+  /** For a listing: one of several disjoint parts of the bucket, so that clients can list them in parallel. */
+  readonly segment?: ListSegment | undefined;
+  /** For a listing: like `start`, but only for the first page of an ascending listing. */
+  readonly from: Key | undefined;
+  /** For a listing: its inclusive lower and exclusive upper bound. Clients repeat them with each cursor. */
+  readonly start: Key | undefined;
+  readonly end: Key | undefined;
+  readonly reverse: boolean;
+  readonly limit: number | undefined;
+  readonly cursor: string | undefined;
+  /** For a mirror's differences: the last key of the previous page, as base64url. */
+  readonly after: string | undefined;
+  /** Include each key's value, or its metadata. */
+  readonly values: boolean;
+  readonly metadata: boolean;
+  /** For removing a member: it is permanently dead. */
+  readonly dead: boolean;
+  readonly acceptDataLoss: boolean;
+  /** The length of a profile or an activity measurement. */
+  readonly seconds: number | undefined;
+}
+
+/** `all`: what each replica stores; `placement`: which members are the replicas, without querying them. */
+type ExplainChoice = "all" | "placement";
+
+const DEFAULTS: Parameters = {
+  r: undefined,
+  w: undefined,
+  timeoutMs: undefined,
+  durability: undefined,
+  ttlSeconds: undefined,
+  removesTtl: false,
+  increment: undefined,
+  min: undefined,
+  max: undefined,
+  version: undefined,
+  explain: undefined,
+  wait: false,
+  lease: false,
+  since: undefined,
+  prefix: undefined,
+  from: undefined,
+  start: undefined,
+  end: undefined,
+  reverse: false,
+  limit: undefined,
+  cursor: undefined,
+  after: undefined,
+  values: false,
+  metadata: false,
+  dead: false,
+  acceptDataLoss: false,
+  seconds: undefined,
+};
+/** The query parameters of each kind of request, except the key operations, which have theirs in `KEY_OPERATIONS`. */
+const QUERY_NAMES = {
+  explain: ["explain", "timeout"],
+  changes: ["prefix", "since", "limit", "values", "wait", "timeout"],
+  stream: ["prefix", "since", "values"],
+  // Requests that read or change the cluster configuration.
+  config: ["timeout"],
+  removal: ["timeout", "dead", "acceptDataLoss"],
+  batch: ["timeout"],
+  measurement: ["seconds"],
+  list: [
+    "prefix",
+    "from",
+    "start",
+    "end",
+    "reverse",
+    "segment",
+    "limit",
+    "cursor",
+    "values",
+    "metadata",
+    "r",
+    "timeout",
+  ],
+  differences: ["after", "timeout"],
+  recent: ["since", "after", "timeout"],
+  plain: [],
+} as const;
+/**
+ * The known KV headers; any other is rejected, never ignored. A client may send the same set with every request, and
+ * they have no effect where they do not apply. A batch is the exception: it has no session and takes contexts per
+ * operation, so it must not appear to honour these headers.
+ */
+const KV_HEADERS = {
+  any: new Set([
+    "kv-request-id",
+    "kv-session",
+    "kv-write-id",
+    "kv-attempt",
+    "kv-context",
+    "kv-after",
+  ]),
+  batch: new Set(["kv-request-id", "kv-write-id", "kv-attempt"]),
+} as const satisfies Readonly<Record<string, ReadonlySet<string>>>;
+/** For the booleans that people mistake for durations. */
+const DURATION_ADVICE: ReadonlyMap<string, string> = new Map([
+  ["wait", ": use timeout to set how long to wait"],
+  ["lease", ": use ttl to set its length, as in ?lease&ttl=10"],
+]);
+const ATTEMPT_MAX = 1_000;
+const REQUEST_ID = /^[A-Za-z0-9._:-]{1,64}$/;
+/** The `version` of a sibling: the writer's id, a hyphen, and the timestamp. */
+const DOT = /^[0-9a-f]{24}-[0-9a-z]{1,11}$/;
+const HEADER_TEXT = /^[\x20-\x7e]*$/;
+
+type RequestKind = KeyOperation | keyof typeof QUERY_NAMES;
+
+/** The latest query of each kind, parsed. It is usually repeated, because a client sends the same timeout each time. */
+const lastQueries = new Map<RequestKind, { readonly query: string; readonly parsed: Parameters }>();
+
+/** @throws KvError `parameter-invalid` naming the parameter */
+export function parseQuery(query: string, kind: RequestKind): Parameters {
+  if (query === "") return DEFAULTS;
+  const last = lastQueries.get(kind);
+  if (last?.query === query) return last.parsed;
+  const parsed = parametersOf(query, kind);
+  lastQueries.set(kind, { query, parsed });
+  return parsed;
+}
+
+function parametersOf(query: string, kind: RequestKind): Parameters {
+  const values = splitQuery(query, kind);
+  const removesTtl = kind === "touch" && values.get("ttl") === "none";
+  return {
+    r: parseQuorum("r", values.get("r")),
+    w: parseQuorum("w", values.get("w")),
+    timeoutMs: parseTimeout(values.get("timeout")),
+    durability: parseDurability(values.get("durability")),
+    ttlSeconds: removesTtl ? undefined : parseTtl(values.get("ttl")),
+    keepTtl: parseKeepTtl(values),
+    removesTtl,
+    restoreStart: parseInteger("restoreStart", values.get("restoreStart")),
+    increment: parseInteger("increment", values.get("increment")),
+    min: parseInteger("min", values.get("min")),
+    max: parseInteger("max", values.get("max")),
+    version: parseVersion(values.get("version")),
+    explain: parseExplain(values.get("explain")),
+    wait: parseSwitch("wait", values.get("wait")),
+    lease: parseLease(values),
+    since: values.get("since"),
+    prefix: parsePrefix(values.get("prefix")),
+    from: parseBound("from", values.get("from")),
+    start: parseBound("start", values.get("start")),
+    end: parseBound("end", values.get("end")),
+    reverse: parseSwitch("reverse", values.get("reverse")),
+    segment: parseSegment(values.get("segment")),
+    limit: parseLimit(values.get("limit")),
+    cursor: values.get("cursor"),
+    after: values.get("after"),
+    values: parseSwitch("values", values.get("values")),
+    metadata: parseSwitch("metadata", values.get("metadata")),
+    dead: parseFlag("dead", values.get("dead")),
+    acceptDataLoss: parseFlag("acceptDataLoss", values.get("acceptDataLoss")),
+    seconds: parseSeconds(values.get("seconds")),
+  };
+}
+
+/** The text of each parameter, by name. Rejects one that is repeated, or that this kind of request does not take. */
+function splitQuery(query: string, kind: RequestKind): ReadonlyMap<string, string> {
+  const allowed: readonly string[] = isKeyOperation(kind)
+    ? KEY_OPERATIONS[kind].query
+    : QUERY_NAMES[kind];
+  const values = new Map<string, string>();
+  for (const pair of query.split("&")) {
+    const [name = "", value = "", ...rest] = pair.split("=");
+    if (!allowed.includes(name) || rest.length > 0) {
+      throw new KvError(
+        "parameter-invalid",
+        `the query parameter ${excerpt(pair)} is not accepted: this request takes ${allowed.join(", ") || "no parameters"}`,
+      );
+    }
+    if (values.has(name))
+      throw new KvError("parameter-invalid", `the query parameter '${name}' is given twice`);
+    values.set(name, value);
+  }
+  return values;
+}
+
+function parseSeconds(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  const seconds = debugSecondsOf(text);
+  if (seconds !== undefined) return seconds;
+  throw new KvError(
+    "parameter-invalid",
+    `seconds must be a number from 0.001 to ${DEBUG_SECONDS_MAX}, not ${excerpt(text)}`,
+  );
+}
+
+/**
+ * A boolean that its name alone turns on, as in `?wait`. Those that can lose data use `parseFlag`, and need `=true`.
+ */
+function parseSwitch(name: string, text: string | undefined): boolean {
+  return text === "" || parseFlag(name, text);
+}
+
+/** Python and .NET write booleans with a capital. */
+function parseFlag(name: string, text = "false"): boolean {
+  if (text === "false" || text === "False") return false;
+  if (text === "true" || text === "True") return true;
+  const advice = DURATION_ADVICE.get(name) ?? "";
+  throw new KvError(
+    "parameter-invalid",
+    `${name} must be true or false, not ${excerpt(text)}${advice}`,
+  );
+}
+
+function parseQuorum(name: string, text: string | undefined): QuorumChoice | undefined {
+  if (text === undefined) return undefined;
+  if (text === "one" || text === "quorum" || text === "all") return text;
+  if (/^[1-9]\d{0,2}$/.test(text)) return Number(text);
+  throw new KvError(
+    "parameter-invalid",
+    `${name} must be a number of replicas from 1 to the bucket's n, or 'one', 'quorum' or 'all', not ${excerpt(text)}`,
+  );
+}
+
+function parseTimeout(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
+  throw new KvError(
+    "parameter-invalid",
+    `timeout must be a whole number of milliseconds from 1 to 999999999, not ${excerpt(text)}`,
+  );
+}
+
+function parseTtl(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  const seconds = ttlSecondsOf(text);
+  if (seconds !== undefined) return seconds;
+  throw new KvError("parameter-invalid", `ttl must be ${TTL_FORM}, not ${excerpt(text)}`);
+}
+
+/** @throws KvError `parameter-invalid` */
+export function parseInteger(name: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  const number = integerOf(text);
+  if (number !== undefined) return number;
+  throw new KvError(
+    "parameter-invalid",
+    `${name} must be an integer from ${Number.MIN_SAFE_INTEGER} to ${Number.MAX_SAFE_INTEGER}, not ${excerpt(text)}`,
+  );
+}
+
+function parseVersion(text: string | undefined): string | undefined {
+  if (text === undefined || DOT.test(text)) return text;
+  throw new KvError(
+    "parameter-invalid",
+    `version must be the version of a sibling from an earlier response, not ${excerpt(text)}`,
+  );
+}
+
+function parseExplain(text: string | undefined): ExplainChoice | undefined {
+  if (text === "" || text === "true" || text === "True") return "all";
+  if (text === undefined || text === "placement") return text;
+  throw new KvError(
+    "parameter-invalid",
+    `explain does not take the value ${excerpt(text)}: write ?explain or ?explain=placement`,
+  );
+}
+
+/** Whether `lease` is switched on. `wait` makes a PUT a lease by itself, so `lease=false` contradicts it. */
+function parseLease(values: ReadonlyMap<string, string>): boolean {
+  if (!values.has("lease")) return false;
+  if (!parseSwitch("lease", values.get("lease"))) {
+    if (!parseSwitch("wait", values.get("wait"))) return false;
+    throw new KvError("parameter-invalid", "wait implies a lease: omit lease=false");
+  }
+  if (parseTtl(values.get("ttl")) !== undefined) return true;
+  throw new KvError("parameter-invalid", "lease needs a ttl, as in ?lease&ttl=10");
+}
+
+/** A lease must last for its whole `ttl`, so it cannot inherit an expiry. */
+function parseKeepTtl(values: ReadonlyMap<string, string>): true | undefined {
+  if (!parseSwitch("keepTtl", values.get("keepTtl"))) return undefined;
+  const other = ["lease", "wait"].find((name) => parseSwitch(name, values.get(name)));
+  if (other === undefined) return true;
+  throw new KvError("parameter-invalid", `${other} starts a new TTL: omit it or keepTtl`);
+}
+
+/** A prefix that is longer than any key is a mistake. */
+function parsePrefix(text: string | undefined): Uint8Array | undefined {
+  if (text === undefined) return undefined;
+  const bytes = queryBytes(text);
+  if (bytes !== undefined && bytes.length <= KEY_BYTES_MAX) return bytes;
+  throw new KvError(
+    "parameter-invalid",
+    `prefix must be at most ${KEY_BYTES_MAX} bytes, percent-encoded`,
+  );
+}
+
+function parseBound(name: string, text: string | undefined): Key | undefined {
+  if (text === undefined) return undefined;
+  const bytes = queryBytes(text);
+  if (bytes !== undefined && bytes.length >= 1 && bytes.length <= KEY_BYTES_MAX)
+    return bytes as Key;
+  throw new KvError(
+    "parameter-invalid",
+    `${name} must be a key: 1 to ${KEY_BYTES_MAX} bytes, percent-encoded`,
+  );
+}
+
+function parseLimit(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  const limit = Number(text);
+  if (/^[1-9]\d{0,3}$/.test(text) && limit <= LIST_LIMIT_MAX) return limit;
+  throw new KvError(
+    "parameter-invalid",
+    `limit must be a whole number from 1 to ${LIST_LIMIT_MAX}, not ${excerpt(text)}`,
+  );
+}
+
+function parseSegment(text: string | undefined): ListSegment | undefined {
+  if (text === undefined) return undefined;
+  // The slash may be percent-encoded. Without a match both numbers are NaN, which fails the comparisons.
+  const [, index = NaN, count = NaN] =
+    /^(\d{1,3})(?:\/|%2f)(\d{1,3})$/i.exec(text)?.map(Number) ?? [];
+  if (index < count && count <= PARTITION_COUNT) return { index, count };
+  throw new KvError(
+    "parameter-invalid",
+    `segment must be INDEX/COUNT, such as 0/16, with an index below the count and a count of at most ${PARTITION_COUNT}, not ${excerpt(text)}`,
+  );
+}
+
+function parseDurability(text: string | undefined): Durability | undefined {
+  if (text === undefined || text === "sync" || text === "async") return text;
+  throw new KvError("parameter-invalid", `durability must be sync or async, not ${excerpt(text)}`);
+}
+
+/** @throws KvError `header-invalid` for a KV header that is not known here */
+export function checkKvHeaders(request: RequestHead, kind: keyof typeof KV_HEADERS = "any"): void {
+  const known: ReadonlySet<string> = KV_HEADERS[kind];
+  const raw = request.rawHeaders;
+  for (let i = 0; i < raw.length; i += 2) {
+    const name = raw[i] ?? "";
+    if (!mayBeKvHeader(name)) continue;
+    const lower = name.toLowerCase();
+    if (lower.startsWith("kv-") && !known.has(lower)) {
+      throw new KvError("header-invalid", `this request does not take the header ${excerpt(name)}`);
+    }
+  }
+}
+
+/** Whether the name begins with "k?-" or "K?-". This saves making a lower-case copy of every name. */
+function mayBeKvHeader(name: string): boolean {
+  return name.length >= 3 && (name.charCodeAt(0) | 0x20) === 0x6b && name.charCodeAt(2) === 0x2d;
+}
+
+/**
+ * A client that resumes an upload sends only the rest of a value, which would replace the whole value.
+ * @throws KvError `header-invalid`
+ */
+export function rejectPartialWrite({ headers }: RequestHead): void {
+  if (headers["content-range"] !== undefined) {
+    throw new KvError("header-invalid", "Content-Range is not supported: send the complete value");
+  }
+}
+
+/** The client's request id, if it is valid. It appears in the response and in log lines. */
+export function requestIdOf(request: RequestHead): string | undefined {
+  const header = request.headers["kv-request-id"];
+  return typeof header === "string" && REQUEST_ID.test(header) ? header : undefined;
+}
+
+export function writeIdOf(request: RequestHead): WriteId | undefined {
+  const header = request.headers["kv-write-id"];
+  return header === undefined ? undefined : parseWriteId(String(header));
+}
+
+/** The causal context: what the client has seen of the key. The coordinator checks whether the token is valid. */
+export function contextOf(request: RequestHead): string | undefined {
+  const header = request.headers["kv-context"];
+  return header === undefined ? undefined : String(header);
+}
+
+/** The session token: what the client has seen so far, of any key. */
+export function sessionOf(request: RequestHead): string | undefined {
+  const header = request.headers["kv-session"];
+  return header === undefined ? undefined : String(header);
+}
+
+/** Which attempt of a write this is, by the client's count. A retry has a number above 1. */
+export function attemptOf(request: RequestHead): number {
+  const header = request.headers["kv-attempt"];
+  return header === undefined ? 1 : parseAttempt("KV-Attempt", String(header));
+}
+
+/** @throws KvError `header-invalid` */
+export function parseAttempt(name: string, text: string): number {
+  const attempt = Number(text);
+  if (/^[1-9]\d{0,3}$/.test(text) && attempt <= ATTEMPT_MAX) return attempt;
+  throw new KvError("header-invalid", `${name} must be a whole number from 1 to ${ATTEMPT_MAX}`);
+}
+
+/** A header that is stored with the value. */
+export function contentHeaderOf(
+  request: RequestHead,
+  name: "content-type" | "content-encoding",
+): string | undefined {
+  const header = request.headers[name];
+  if (header !== undefined) checkContentHeader(name, header);
+  return header;
+}
+
+/** @throws KvError `header-invalid` */
+export function checkContentHeader(name: string, text: string): void {
+  if (text.length > CONTENT_HEADER_LENGTH_MAX || !HEADER_TEXT.test(text)) {
+    throw new KvError(
+      "header-invalid",
+      `${name} must be at most ${CONTENT_HEADER_LENGTH_MAX} printable ASCII characters`,
+    );
+  }
+}

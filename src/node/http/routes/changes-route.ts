@@ -1,0 +1,61 @@
+import { EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
+import { LIST_LIMIT_MAX, type ChangesRequest } from "../../../ports/operations.ts";
+import { changeJson } from "../response/change-json.ts";
+import { listBody } from "../response/list-body.ts";
+import type { Exchange } from "../exchange.ts";
+import { rejectConditionalHeaders } from "../request/conditions.ts";
+import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
+import { parseChangesTarget } from "../request/target.ts";
+import { streamChanges, STREAM_TYPE } from "./changes-stream.ts";
+import type { RouteModules } from "./route.ts";
+
+/** The default timeout of a long poll. */
+const TIMEOUT_MS = 2_000;
+/** The part of the timeout that is reserved for the final read. */
+const FINAL_READ_MS = 250;
+
+/** `GET /v1/changes/{bucket}?prefix=&since=&limit=&values&wait`: the change feed, as one page or an event stream. */
+export async function handleChanges(exchange: Exchange, modules: RouteModules): Promise<void> {
+  const { request, requestId, traceparent, span, user } = exchange;
+  const { bucket, query } = parseChangesTarget(request.url ?? "");
+  exchange.access.authorize({ role: "reader", bucket });
+  checkKvHeaders(request);
+  rejectConditionalHeaders(request, "read");
+  const isStream = request.headers.accept?.toLowerCase().includes(STREAM_TYPE) === true;
+  const parameters = parseQuery(query, isStream ? "stream" : "changes");
+  const { prefix = EMPTY_BYTES, since, limit = LIST_LIMIT_MAX, values: withValues } = parameters;
+  const requested = {
+    requestId,
+    traceparent,
+    span,
+    user,
+    bucket,
+    prefix,
+    since,
+    limit,
+    withValues,
+  };
+  if (isStream) return streamChanges(exchange, requested, modules);
+  exchange.access.charge(1);
+  const { operations, requestTimeoutMaxMs } = modules;
+  // Fail before reading values that could not be sent.
+  if (withValues) exchange.checkResponseBudget();
+  const times = parameters.wait
+    ? longPollTimes(Math.min(parameters.timeoutMs ?? TIMEOUT_MS, requestTimeoutMaxMs))
+    : { waitMs: 0, timeoutMs: parameters.timeoutMs };
+  const { changes, cursor, startCursor, isCurrent } = await operations.changes({
+    ...requested,
+    ...times,
+  });
+  const body = await listBody("changes", changes, (change) => changeJson(change, withValues), {
+    cursor,
+    startCursor,
+    current: isCurrent,
+  });
+  exchange.respond(200, ["Content-Type", "application/json", "Cache-Control", "no-store"], body);
+}
+
+/** Splits a long poll's timeout into the time to wait and the timeout of each read. */
+function longPollTimes(ms: number): Pick<ChangesRequest, "waitMs" | "timeoutMs"> {
+  return { waitMs: Math.max(0, ms - FINAL_READ_MS), timeoutMs: Math.min(ms, TIMEOUT_MS) };
+}

@@ -1,0 +1,403 @@
+import { KvError } from "../../../core/errors.ts";
+import { msOfTimestamp } from "../../../core/hlc.ts";
+import type { BucketName } from "../../../core/ids.ts";
+import { etagOf } from "../../../core/version/etag.ts";
+import type {
+  ReadResult,
+  WriteRequest,
+  WriteResult,
+  QuorumFacts,
+} from "../../../ports/operations.ts";
+import { readBody } from "../request-body.ts";
+import {
+  rejectConditionalHeaders,
+  checkLeaseCondition,
+  conditionOf,
+  clientHasVersion,
+  isConditionalRead,
+} from "../request/conditions.ts";
+import { checkDigests } from "../request/digests.ts";
+import { derivedWriteIdOf } from "../request/idempotency-key.ts";
+import { isLabelled } from "../../../core/version/strong/lease-label.ts";
+import type { Allowance } from "../access/user-rates.ts";
+import type { Exchange } from "../exchange.ts";
+import { isExplainRequest, explainKey } from "./explain-route.ts";
+import type { HttpDates } from "../response/http-dates.ts";
+import { keyNotFound } from "../response/key-not-found.ts";
+import {
+  attemptOf,
+  checkKvHeaders,
+  rejectPartialWrite,
+  contentHeaderOf,
+  contextOf,
+  parseQuery,
+  sessionOf,
+  writeIdOf,
+  type Parameters,
+} from "../request/parameters.ts";
+import { incrementOf, touchOf } from "../request/updates.ts";
+import {
+  isConflict,
+  siblingOf,
+  siblingsBody,
+  siblingsEtag,
+  siblingsType,
+} from "../response/sibling-responses.ts";
+import { parseKeyTarget, type KeyTarget } from "../request/target.ts";
+import type { RequestHead } from "../request/request-head.ts";
+import {
+  KEY_OPERATION_NAMES,
+  KEY_OPERATIONS,
+  type KeyOperation,
+} from "../../../core/key-operations.ts";
+import type { RouteModules } from "./route.ts";
+import { leaseFlagOf } from "../../../core/version/strong/lease.ts";
+
+const DEFAULT_CONTENT_TYPE = "application/octet-stream";
+/**
+ * Makes browsers and proxies revalidate. With only Last-Modified, they would serve a cached value for a while, even
+ * after a write.
+ */
+const NO_CACHE_HEADER = ["Cache-Control", "no-cache"];
+
+/** A PUT sets these fields once its body has arrived, which is cheaper than copying the request. */
+interface ParsedWrite extends WriteRequest {
+  content: WriteRequest["content"];
+  timeoutMs: WriteRequest["timeoutMs"];
+  writeId: WriteRequest["writeId"];
+}
+
+const OPERATION_BY_METHOD: ReadonlyMap<string | undefined, KeyOperation> = new Map(
+  KEY_OPERATION_NAMES.map((name) => [KEY_OPERATIONS[name].method, name]),
+);
+
+/**
+ * `/v1/kv/{bucket}/{key}` and `/v1/kv64/{bucket}/{base64url}`. Authorizes and rate-limits a request for one key. The
+ * handler of its method then parses the rest, calls the coordinator and formats the result.
+ */
+export function handleKey(exchange: Exchange, modules: RouteModules): Promise<void> {
+  const { method, url = "" } = exchange.request;
+  const target = parseKeyTarget(url);
+  const isWrite = method !== "GET" && method !== "HEAD";
+  const { bucket, key } = target;
+  exchange.access.authorize({ role: isWrite ? "writer" : "reader", bucket, key });
+  exchange.access.charge(1, allowanceOf(exchange.request, target));
+  modules.diagnostics.hotKeys.count(bucket, key, isWrite ? "writes" : "reads");
+  // HEAD is a get whose body is not sent.
+  switch (OPERATION_BY_METHOD.get(method) ?? "get") {
+    case "get":
+      return getKey(exchange, target, modules);
+    case "put":
+      return putKey(exchange, target, modules);
+    case "delete":
+      return deleteKey(exchange, target, modules);
+    case "touch":
+      return touchKey(exchange, target, modules);
+    case "increment":
+      return incrementKey(exchange, target, modules);
+  }
+}
+
+/**
+ * Which of the user's rate limits the request counts against. Requests that look like the renewal or release of a lease
+ * share a separate one, so that a burst of other requests does not cost a client its locks. Within it, there are three
+ * priorities, the highest first:
+ *
+ * - `renewal`: a conditional write that has a TTL and is marked as a lease, by `?lease` or its Content-Type.
+ * - `release-or-ttl`: a conditional delete with that mark, or any other conditional write with a TTL.
+ * - `conditional-delete`: any other conditional delete, which may still release a lock.
+ */
+function allowanceOf({ method, headers }: RequestHead, { query }: KeyTarget): Allowance {
+  if (headers["if-match"] === undefined) return "general";
+  // The client library marks the value of a lock with `; lease=SECONDS` in its Content-Type.
+  const hasLabel = isLabelled(headers["content-type"]);
+  if (method === "DELETE") return hasLabel ? "release-or-ttl" : "conditional-delete";
+  const parameters = new URLSearchParams(query);
+  if ((method !== "PUT" && method !== "PATCH") || !parameters.has("ttl")) return "general";
+  const isLease = hasLabel || (parameters.get("lease") ?? "false").toLowerCase() !== "false";
+  return isLease ? "renewal" : "release-or-ttl";
+}
+
+async function getKey(exchange: Exchange, target: KeyTarget, modules: RouteModules): Promise<void> {
+  if (isExplainRequest(target)) return explainKey(exchange, target, modules);
+  const { request } = exchange;
+  const { bucket, key, query } = target;
+  const { operations, view, dates } = modules;
+  checkKvHeaders(request);
+  rejectConditionalHeaders(request, "read");
+  // A dot identifies one of a key's concurrent values (siblings).
+  const { r, timeoutMs, version: dot, wait } = parseQuery(query, "get");
+  if (dot !== undefined) checkSiblingRead(bucket, wait, view);
+  const { requestId, traceparent, span, user } = exchange;
+  exchange.timing.begin("quorum");
+  const session = sessionOf(request);
+  const requested = { requestId, traceparent, span, user, bucket, key, r, timeoutMs, session };
+  const result = wait
+    ? await operations.watch(
+        requested,
+        (found) => exchange.hasClientClosed || hasChanged(request, found),
+      )
+    : await operations.read(requested);
+  // The user may have lost access during the read or the wait. Check that even before a 404, which would reveal that
+  // the key was deleted.
+  exchange.access.recheck();
+  if (dot !== undefined) return respondWithOneSibling(exchange, result, dot, dates);
+  if (isConflict(result)) return respondWithSiblings(exchange, result);
+  respondWithVersion(exchange, result, dates);
+}
+
+/** @throws KvError if this read cannot select a sibling with the parameter `version` */
+function checkSiblingRead(bucket: BucketName, wait: boolean, view: RouteModules["view"]): void {
+  if (wait) {
+    throw new KvError(
+      "parameter-invalid",
+      "wait cannot be combined with version: a version never changes",
+    );
+  }
+  const mode = view.bucket(bucket)?.mode;
+  if (mode !== undefined && mode !== "siblings") {
+    throw new KvError(
+      "bucket-mode-unfit",
+      `bucket '${bucket}' keeps a single version of a key; the version parameter needs mode siblings`,
+    );
+  }
+}
+
+/** Whether the result differs from the version that the client has. If the client names none, any value counts. */
+function hasChanged(request: RequestHead, found: ReadResult): boolean {
+  const { version, expired } = found;
+  if (isConflict(found)) return !clientHasVersion(request, siblingsEtag(found));
+  // The key has no value. That is a change only for a client that has one.
+  if (version?.content === undefined || expired) return isConditionalRead(request);
+  return !clientHasVersion(request, etagOf(version), msOfTimestamp(version.timestamp));
+}
+
+/**
+ * The client is shown one sibling and has not seen the others, so it gets no causal context. A write with that context
+ * would supersede them all.
+ */
+function respondWithOneSibling(
+  exchange: Exchange,
+  result: ReadResult,
+  dot: string,
+  dates: HttpDates,
+): void {
+  const version = siblingOf(result, dot);
+  const { session, quorum } = result;
+  const shown = { version, expired: false, context: undefined, session, quorum };
+  respondWithVersion(exchange, shown, dates);
+}
+
+/** Responds with all siblings. The client merges them and writes the result with their context. */
+function respondWithSiblings(exchange: Exchange, result: ReadResult): void {
+  const { request } = exchange;
+  const etag = siblingsEtag(result);
+  const headers = ["ETag", etag, ...NO_CACHE_HEADER, ...tokenHeaders(result)];
+  headers.push("KV-Quorum", quorumText(result.quorum));
+  headers.push("Vary", "Accept");
+  if (clientHasVersion(request, etag)) return exchange.respond(304, headers);
+  const { status, type } = siblingsType(request.headers.accept);
+  headers.push("Content-Type", type);
+  exchange.respond(status, headers, siblingsBody(result));
+}
+
+function respondWithVersion(
+  exchange: Exchange,
+  result: Pick<ReadResult, "version" | "expired" | "context" | "session" | "quorum">,
+  dates: HttpDates,
+): void {
+  const { request } = exchange;
+  const { version, expired, quorum } = result;
+  if (version?.content === undefined || expired) throw keyNotFound(result);
+  const etag = etagOf(version);
+  const headers = ["ETag", etag, "KV-Write-Id", version.writeId, "KV-Quorum", quorumText(quorum)];
+  headers.push(...NO_CACHE_HEADER, ...tokenHeaders(result));
+  const { content, timestamp, expiresAt } = version;
+  const modifiedMs = msOfTimestamp(timestamp);
+  if (clientHasVersion(request, etag, modifiedMs)) return exchange.respond(304, headers);
+  if (expiresAt !== undefined) headers.push("KV-Expires-At", new Date(expiresAt).toISOString());
+  if (leaseFlagOf(version)) headers.push("KV-Lease", "true");
+  headers.push("Last-Modified", dates.modified(modifiedMs));
+  headers.push("Content-Type", content.contentType ?? DEFAULT_CONTENT_TYPE);
+  if (content.contentEncoding !== undefined) {
+    headers.push("Content-Encoding", content.contentEncoding);
+  }
+  exchange.respond(200, headers, content.value);
+}
+
+async function putKey(
+  exchange: Exchange,
+  target: KeyTarget,
+  { operations, view }: RouteModules,
+): Promise<void> {
+  const { request } = exchange;
+  rejectPartialWrite(request);
+  const requested = writeRequestOf(exchange, target, parseQuery(target.query, "put"));
+  checkLeaseCondition(requested.lease, requested.condition);
+  // Returns the limits for the body. It is a promise only if the node must first wait for the newest configuration.
+  const limitsOrWait = operations.checkPut(requested);
+  const limits = limitsOrWait instanceof Promise ? await limitsOrWait : limitsOrWait;
+  const contentType = contentHeaderOf(request, "content-type");
+  const contentEncoding = contentHeaderOf(request, "content-encoding");
+
+  // The body is read after all other checks, so that a client waiting for `100 Continue` does not upload a value that
+  // would be rejected.
+  exchange.timing.begin("body");
+  const value = await readBody(exchange, limits);
+  checkDigests(request, value);
+  requested.content = { value, contentType, contentEncoding };
+  requested.writeId = derivedWriteIdOf(exchange, view, value) ?? requested.writeId;
+  requested.timeoutMs = exchange.timeoutLeft(limits.timeoutMs);
+
+  exchange.timing.begin("quorum");
+  const result = await preventProxyRetry(requested, operations.write(requested));
+  exchange.respond(204, writtenHeaders(result));
+}
+
+async function deleteKey(
+  exchange: Exchange,
+  target: KeyTarget,
+  { operations, view }: RouteModules,
+): Promise<void> {
+  const requested = writeRequestOf(exchange, target, parseQuery(target.query, "delete"));
+  requested.writeId = derivedWriteIdOf(exchange, view) ?? requested.writeId;
+  exchange.timing.begin("quorum");
+  const result = await preventProxyRetry(requested, operations.write(requested));
+  exchange.respond(204, writtenHeaders(result));
+}
+
+/** A touch changes only the TTL of the key's value. */
+async function touchKey(
+  exchange: Exchange,
+  target: KeyTarget,
+  { operations, view }: RouteModules,
+): Promise<void> {
+  const parameters = parseQuery(target.query, "touch");
+  const update = touchOf(parameters);
+  const requested = writeRequestOf(exchange, target, parameters);
+  requested.writeId = derivedWriteIdOf(exchange, view) ?? requested.writeId;
+  exchange.timing.begin("quorum");
+  const result = await preventProxyRetry(requested, operations.write({ ...requested, update }));
+  exchange.respond(204, writtenHeaders(result));
+}
+
+async function incrementKey(
+  exchange: Exchange,
+  target: KeyTarget,
+  { operations, view }: RouteModules,
+): Promise<void> {
+  const { headers } = exchange.request;
+  const parameters = parseQuery(target.query, "increment");
+  const requested = writeRequestOf(exchange, target, parameters);
+  const derivedId = derivedWriteIdOf(exchange, view);
+  requested.writeId = derivedId ?? requested.writeId;
+  // With a write id but no number, an increment needs a retry's write history. An Idempotency-Key must work without.
+  const isNumbered = headers["kv-attempt"] !== undefined || derivedId !== undefined;
+  const update = incrementOf(parameters, {
+    writeId: requested.writeId,
+    attempt: isNumbered ? requested.attempt : undefined,
+    // An ETag that the client saw before its first attempt. No attempt can have been counted earlier than that.
+    after: headers["kv-after"]?.toString(),
+  });
+  // Some clients send an empty chunked body with every POST, so only reading it shows whether there is a body.
+  await readBody(exchange, {
+    bytesMax: 0,
+    tooLarge: () =>
+      new KvError("request-invalid", "an increment takes no body: give the number in ?increment=N"),
+  });
+  exchange.timing.begin("quorum");
+  const result = await preventProxyRetry(requested, operations.write({ ...requested, update }));
+  const typed = [...writtenHeaders(result), "Content-Type", "text/plain"];
+  exchange.respond(200, typed, String(result.counter));
+}
+
+/**
+ * Turns a 503 with an unknown outcome into `write-unknown`, which proxies do not retry.
+ *
+ * A node that was paused during a write may return 503 although the write was applied. A proxy resends the request
+ * unchanged after a 503, still as a first attempt, so the next node could report `not-applied` or count an increment
+ * twice. A request that is already marked as a retry keeps its 503, because it is resent with that mark.
+ */
+function preventProxyRetry<T>({ attempt }: WriteRequest, writing: Promise<T>): Promise<T> {
+  return writing.catch((error: unknown) => {
+    const isInDoubt =
+      error instanceof KvError && error.status === 503 && error.outcome === "unknown";
+    if (!isInDoubt || attempt > 1) throw error;
+    throw new KvError("write-unknown", error.message, {}, { cause: error });
+  });
+}
+
+/** Parses what all writes have in common. */
+function writeRequestOf(
+  exchange: Exchange,
+  { bucket, key }: KeyTarget,
+  { w, timeoutMs, durability, restoreStart, ttlSeconds, keepTtl, wait, lease }: Parameters,
+): ParsedWrite {
+  const { request, requestId, traceparent, span, user } = exchange;
+  checkKvHeaders(request);
+  return {
+    requestId,
+    traceparent,
+    span,
+    user,
+    bucket,
+    key,
+    content: undefined,
+    w,
+    timeoutMs,
+    durability,
+    restoreStart,
+    ttlSeconds,
+    keepTtl,
+    writeId: writeIdOf(request),
+    attempt: attemptOf(request),
+    // The earliest time at which the client may have sent the request, and whether its arrival shows signs of a delay.
+    sentAfter: exchange.sentAfter,
+    arrival: exchange,
+    context: contextOf(request),
+    condition: conditionOf(request),
+    lease,
+    wait: wait
+      ? { hasLeft: () => exchange.hasClientClosed, checkAccess: () => exchange.access.recheck() }
+      : undefined,
+    session: sessionOf(request),
+  };
+}
+
+function writtenHeaders(result: WriteResult): string[] {
+  const { version, quorum, expiresAt, removed } = result;
+  const headers = [
+    "ETag",
+    etagOf(version),
+    "KV-Write-Id",
+    version.writeId,
+    "KV-Quorum",
+    quorumText(quorum),
+    ...tokenHeaders(result),
+    ...lockHeaders(result),
+  ];
+  if (expiresAt !== undefined) headers.push("KV-Expires-At", new Date(expiresAt).toISOString());
+  if (removed !== undefined) headers.push("KV-Removed", String(removed));
+  return headers;
+}
+
+function lockHeaders({ fencingToken, waitedMs }: WriteResult): readonly string[] {
+  const headers = fencingToken === undefined ? [] : ["KV-Fencing-Token", String(fencingToken)];
+  if (waitedMs !== undefined) headers.push("KV-Waited-Ms", String(waitedMs));
+  return headers;
+}
+
+/** The tokens that the client sends back with its next request: the causal context and the session token. */
+function tokenHeaders({
+  context,
+  session,
+}: Pick<ReadResult, "context" | "session">): readonly string[] {
+  const headers = context === undefined ? [] : ["KV-Context", context];
+  if (session !== undefined) headers.push("KV-Session", session);
+  return headers;
+}
+
+/** The header KV-Quorum: a structured field (RFC 9651). */
+export function quorumText({ needed, acked, epoch }: QuorumFacts): string {
+  return `needed=${needed}, acked=${acked}, epoch=${epoch}`;
+}

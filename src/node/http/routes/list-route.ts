@@ -1,0 +1,122 @@
+import { EMPTY_BYTES, compareBytes } from "../../../core/encoding/bytes.ts";
+import { KvError } from "../../../core/errors.ts";
+import type { Key } from "../../../core/ids.ts";
+import { beginsWith, type KeySelection } from "../../../core/listing/key-range.ts";
+import type { ListedMetadata } from "../../../core/listing/listed-metadata.ts";
+import { LIST_LIMIT_MAX, type ReadResult } from "../../../ports/operations.ts";
+import type { Exchange } from "../exchange.ts";
+import { rejectConditionalHeaders } from "../request/conditions.ts";
+import { checkKvHeaders, parseQuery, sessionOf } from "../request/parameters.ts";
+import { keyJson } from "../response/key-json.ts";
+import { listBody } from "../response/list-body.ts";
+import { quorumText } from "./key-routes.ts";
+import { addValue, metadataJson, type EntryJson } from "../response/value-json.ts";
+import { parseListTarget } from "../request/target.ts";
+import type { RouteModules } from "./route.ts";
+
+/** Scanning this many records costs about as much as a request for one key. */
+const RECORDS_PER_OPERATION = 100;
+
+/** `GET /v1/kv/{bucket}/`: a page of the bucket's keys, optionally with values or metadata. */
+export async function handleList(
+  exchange: Exchange,
+  { diagnostics, operations }: RouteModules,
+): Promise<void> {
+  const { request, requestId, traceparent, span, user } = exchange;
+  const { bucket, query } = parseListTarget(request.url ?? "");
+  exchange.access.authorize({ role: "reader", bucket });
+  // A listing counts as one operation towards the user's rate limit now, and for the records that it scanned later.
+  exchange.access.charge(1, "listing");
+  checkKvHeaders(request);
+  rejectConditionalHeaders(request, "read");
+  const parameters = parseQuery(query, "list");
+  const {
+    cursor,
+    limit = LIST_LIMIT_MAX,
+    values: withValues,
+    metadata: withMetadata,
+    r,
+    timeoutMs,
+  } = parameters;
+  if (withValues && withMetadata) {
+    throw new KvError("parameter-invalid", "metadata cannot be combined with values: choose one");
+  }
+  const selection = selectionOf(parameters);
+  const { prefix, start, end, reverse } = selection;
+  diagnostics.hotKeys.countListing(bucket, selection);
+  // Fail before reading values that could not be sent.
+  if (withValues) exchange.checkResponseBudget();
+  const page = await operations.list({
+    requestId,
+    traceparent,
+    span,
+    user,
+    bucket,
+    prefix,
+    start,
+    end,
+    reverse,
+    // One of several disjoint parts of the bucket, for clients that list in parallel.
+    segment: parameters.segment,
+    cursor,
+    limit,
+    r,
+    timeoutMs,
+    session: sessionOf(request),
+    withValues,
+    withMetadata,
+  });
+  // `work` is the number of records scanned. This charge never rejects, but delays the user's next listings.
+  exchange.access.surcharge(Math.floor((page.work ?? 0) / RECORDS_PER_OPERATION));
+  const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
+  headers.push("KV-Quorum", quorumText(page.quorum));
+  if (page.session !== undefined) headers.push("KV-Session", page.session);
+  const { keys, metadata, values } = page;
+  const tail = { cursor: page.cursor ?? null };
+  const body =
+    values === undefined
+      ? JSON.stringify({ keys: keys.map((key, at) => listedJson(key, metadata?.[at])), ...tail })
+      : await listBody("keys", keys.entries(), ([at, key]) => foundJson(key, values[at]), tail);
+  exchange.respond(200, headers, body);
+}
+
+/** @throws KvError `parameter-invalid` if the parameters contradict each other */
+function selectionOf(parameters: ReturnType<typeof parseQuery>): KeySelection {
+  // `from` is like `start`, but only for the first page of an ascending listing; `start` is repeated with each cursor.
+  const { prefix = EMPTY_BYTES, from, start = from, end, reverse, cursor } = parameters;
+  if (from !== undefined && cursor !== undefined) {
+    throw invalid("from cannot be combined with cursor: use from for the first page only");
+  }
+  // `start` defaults to `from`, so they differ only if both were given.
+  if (from !== undefined && (start !== from || reverse)) {
+    throw invalid("from cannot be combined with start or reverse: use start and end");
+  }
+  for (const name of ["from", "start", "end"] as const) {
+    if (beginsWith(parameters[name] ?? prefix, prefix)) continue;
+    throw invalid(
+      `the key in the parameter '${name}' must begin with the value of the parameter 'prefix'`,
+    );
+  }
+  if (start !== undefined && end !== undefined && compareBytes(start, end) > 0) {
+    throw invalid("start is above end: start is the lower bound, even with reverse");
+  }
+  return { prefix, start, end, reverse };
+}
+
+function invalid(detail: string): KvError {
+  return new KvError("parameter-invalid", detail);
+}
+
+function listedJson(key: Key, metadata: ListedMetadata | undefined): object {
+  return metadata === undefined
+    ? keyJson(key)
+    : Object.assign(keyJson(key), metadataJson(metadata));
+}
+
+function foundJson(key: Key, found: ReadResult | undefined): object {
+  const json: EntryJson = keyJson(key);
+  if (found !== undefined) addValue(json, found);
+  // The causal context, which the client sends with its next write of the key.
+  json.context = found?.context;
+  return json;
+}
