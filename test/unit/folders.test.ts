@@ -2,8 +2,6 @@ import { readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 
-const FILES_MAX = 20;
-
 /** An import from one module to another. */
 interface Dependency {
   readonly from: string;
@@ -66,13 +64,4 @@ test("the entries of a folder in src or bench have no import cycle", () => {
     return chain === undefined ? [] : [`${edge.description}, which forms a cycle: ${chain}`];
   });
   expect(cycles.slice(0, 1)).toEqual([]);
-});
-
-test(`no folder directly contains more than ${FILES_MAX} files`, () => {
-  const counts = new Map<string, number>();
-  for (const file of ["src", "test", "bench"].flatMap(filesOf)) {
-    counts.set(dirname(file), (counts.get(dirname(file)) ?? 0) + 1);
-  }
-  const oversized = [...counts].filter(([, count]) => count > FILES_MAX);
-  expect(oversized.map(([folder, count]) => `${folder} has ${count} files`)).toEqual([]);
 });

@@ -131,7 +131,7 @@ export class VirtualNode extends Machine {
     return (this.#running as Node).writePause;
   }
 
-  get reports(): Node["reports"] {
+  get reports(): ServedNode["reports"] {
     return this.#running.reports;
   }
 
