@@ -21,7 +21,7 @@ export type Report =
       readonly isLost: boolean;
     };
 
-/** The time for which one holder had the lock, by the rule of docs/reference/locks.md. */
+/** The time for which one holder had the lock, by the rule of docs/build/locks.md. */
 export interface Tenure {
   readonly token: number;
   /** When `lock` returned. */

@@ -9,10 +9,10 @@ const PAGES = [
   "docs/reference/client.md",
   "docs/reference/client-admin.md",
   "docs/reference/json-buckets.md",
-  "docs/reference/adapters.md",
-  "docs/reference/counters.md",
-  "docs/reference/locks.md",
-  "docs/reference/transactions.md",
+  "docs/build/adapters.md",
+  "docs/build/counters.md",
+  "docs/build/locks.md",
+  "docs/build/transactions.md",
 ];
 
 test("the TypeScript snippets of the README and the manual compile and print what their comments say", async () => {

@@ -1,4 +1,4 @@
-// Runs the examples of docs/start/testing.md, as they are and with fake timers installed before their imports.
+// Runs the examples of docs/build/testing.md, as they are and with fake timers installed before their imports.
 import { execFile } from "node:child_process";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -22,7 +22,7 @@ async function runVitest(folder: string, setup: string): Promise<string> {
 test.each(["", "vi.useFakeTimers();"])(
   "the manual's examples pass, after the set-up '%s'",
   async (setup) => {
-    const page = await readFile(join(PROJECT, "docs/start/testing.md"), "utf8");
+    const page = await readFile(join(PROJECT, "docs/build/testing.md"), "utf8");
     const [forVitest = "", forJest = ""] = [...page.matchAll(/^```js\n(.*?)^```$/gms)].map(
       ([, code]) => code,
     );
