@@ -6,7 +6,7 @@ import { timestampOfMs } from "../src/core/hlc.ts";
 import { parseActorId, parseKey, parseWriteId } from "../src/core/ids.ts";
 import { MerkleTree, slotOf } from "../src/core/merkle/merkle-tree.ts";
 import { recordHash } from "../src/core/merkle/record-hash.ts";
-import { indexKey } from "../src/core/merkle/segment-index.ts";
+import { indexKey } from "../src/core/merkle/slot-index.ts";
 import { PARTITION_COUNT } from "../src/core/partition.ts";
 import { partitionOfRecordKey, recordKey, type RecordKey } from "../src/core/record-key.ts";
 import { recentOf } from "../src/core/version/recent-writes.ts";
@@ -88,9 +88,9 @@ async function writeRecords(storage: LevelStorage, keys: StoredKeys): Promise<vo
   await write(partitions.map((_, partition) => checkpointWrite(forest, partition)));
 }
 
-/** @returns the segments of a Merkle tree with this many keys */
+/** @returns the leaves of a Merkle tree with this many keys */
 function sizedFor(keys: number): number {
-  return Object.assign(new MerkleTree(), { keys }).fittingSegmentCount;
+  return Object.assign(new MerkleTree(), { keys }).fittingLeafCount;
 }
 
 async function withStorage<T>(

@@ -8,7 +8,7 @@ import { crc32 } from "./hash.ts";
  *     length of correlation and payload, 4 | CRC-32 of both, 4 | correlation, 4 | payload
  *
  * A response repeats the correlation of its request. Frames have a checksum of their own because TCP's lets one
- * corrupt segment in some millions pass, and a flipped bit in a timestamp or an epoch would go unnoticed.
+ * corrupt packet in some millions pass, and a flipped bit in a timestamp or an epoch would go unnoticed.
  */
 export interface Frame {
   readonly correlation: number;

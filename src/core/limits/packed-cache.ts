@@ -17,8 +17,8 @@ interface Link {
 }
 
 /** Consecutive entries, each as (sizes in bytes): state, 1 | size of the entry, 4 | length of the id, 2 | id | value */
-interface Segment extends Link {
-  readonly kind: "segment";
+interface Chunk extends Link {
+  readonly kind: "chunk";
   readonly number: number;
   readonly writer: ByteWriter;
   /** How many entries it has, and to how many of them the index still points, even if they are `TAKEN`. */
@@ -35,13 +35,13 @@ interface LargeEntry<T> extends Link {
   isUsed: boolean;
 }
 
-const SEGMENT_BYTES_MAX = 64 * 1024;
-/** A small cache has smaller segments, so that evicting one drops only a small part of it. */
-const SEGMENTS_MIN = 16;
-/** Limits the size of a packed entry, and with it the unused space at the end of a segment. */
-const ENTRIES_PER_SEGMENT_MIN = 8;
-/** A larger entry is kept as an object. In a cache below 1 MiB, segments are smaller and that limit is lower. */
-export const PACKED_BYTES_MAX: number = SEGMENT_BYTES_MAX / ENTRIES_PER_SEGMENT_MIN;
+const CHUNK_BYTES_MAX = 64 * 1024;
+/** A small cache has smaller chunks, so that evicting one drops only a small part of it. */
+const CHUNKS_MIN = 16;
+/** Limits the size of a packed entry, and with it the unused space at the end of a chunk. */
+const ENTRIES_PER_CHUNK_MIN = 8;
+/** A larger entry is kept as an object. In a cache below 1 MiB, chunks are smaller and that limit is lower. */
+export const PACKED_BYTES_MAX: number = CHUNK_BYTES_MAX / ENTRIES_PER_CHUNK_MIN;
 /** The offsets of a packed entry's size and of its id's length. Its state is its first byte. */
 const SIZE_AT = 1;
 const ID_LENGTH_AT = 5;
@@ -58,33 +58,33 @@ const INDEX_BYTES = 64;
 const LARGE_ENTRY_BYTES = 400;
 /** Keeps the index well below the 2^24 entries at which a Map throws. */
 const ENTRIES_MAX = 2 ** 23;
-/** One insertion copies at most this many segments, which limits its pause. */
-const SEGMENTS_COPIED_MAX = 8;
+/** One insertion copies at most this many chunks, which limits its pause. */
+const CHUNKS_COPIED_MAX = 8;
 
 /**
  * A cache that is limited in bytes, and keeps its values outside the JavaScript heap.
  *
  * A cached object would outlive the young generation, so the garbage collector would copy it twice, and a look-up would
- * follow a dozen pointers to cold memory. Here values are appended to segments, as in a log, and decoded on each
- * look-up. A segment is freed with its last entry. If the cache is full, the oldest segment is evicted, and its
+ * follow a dozen pointers to cold memory. Here values are appended to chunks, as in a log, and decoded on each
+ * look-up. A chunk is freed with its last entry. If the cache is full, the oldest chunk is evicted, and its
  * entries that were used get a second chance at the end of the log (the CLOCK algorithm).
  */
 export class PackedCache<T> {
   readonly #bytesMax: number;
-  readonly #segmentBytes: number;
+  readonly #chunkBytes: number;
   readonly #packing: Packing<T>;
-  /** A number is an address: the segment's number times {@link SEGMENT_BYTES_MAX}, plus an offset. */
+  /** A number is an address: the chunk's number times {@link CHUNK_BYTES_MAX}, plus an offset. */
   readonly #index = new Map<string, number | LargeEntry<T>>();
-  readonly #segments: (Segment | undefined)[] = [];
+  readonly #chunks: (Chunk | undefined)[] = [];
   readonly #freeNumbers: number[] = [];
-  /** Full segments and large entries, oldest first. `#tail`, the segment being filled, is not in it. */
-  #queue = new EvictionQueue<Segment | LargeEntry<T>>();
-  #tail: Segment | undefined;
+  /** Full chunks and large entries, oldest first. `#tail`, the chunk being filled, is not in it. */
+  #queue = new EvictionQueue<Chunk | LargeEntry<T>>();
+  #tail: Chunk | undefined;
   #bytes = 0;
 
   constructor(bytesMax: number, packing: Packing<T>) {
     this.#bytesMax = bytesMax;
-    this.#segmentBytes = Math.min(SEGMENT_BYTES_MAX, Math.floor(bytesMax / SEGMENTS_MIN));
+    this.#chunkBytes = Math.min(CHUNK_BYTES_MAX, Math.floor(bytesMax / CHUNKS_MIN));
     this.#packing = packing;
   }
 
@@ -117,7 +117,7 @@ export class PackedCache<T> {
     if (before === undefined) this.#bytes += INDEX_BYTES + id.length;
     else this.#release(before);
     const size = HEADER_BYTES + id.length + this.#packing.sizeOf(value);
-    if (size > this.#segmentBytes / ENTRIES_PER_SEGMENT_MIN) this.#addLarge(id, value, size);
+    if (size > this.#chunkBytes / ENTRIES_PER_CHUNK_MIN) this.#addLarge(id, value, size);
     else this.#addPacked(id, value, size);
     if (this.#isOverLimit) this.#evict();
   }
@@ -133,7 +133,7 @@ export class PackedCache<T> {
   clear(): void {
     this.#index.clear();
     this.#queue = new EvictionQueue();
-    this.#segments.length = 0;
+    this.#chunks.length = 0;
     this.#freeNumbers.length = 0;
     this.#tail = undefined;
     this.#bytes = 0;
@@ -143,16 +143,16 @@ export class PackedCache<T> {
     return this.#bytes > this.#bytesMax || this.#index.size > ENTRIES_MAX;
   }
 
-  #segmentAt(address: number): Segment {
-    const segment = this.#segments[Math.floor(address / SEGMENT_BYTES_MAX)];
-    assert(segment !== undefined, "the index points into a segment");
-    return segment;
+  #chunkAt(address: number): Chunk {
+    const chunk = this.#chunks[Math.floor(address / CHUNK_BYTES_MAX)];
+    assert(chunk !== undefined, "the index points into a chunk");
+    return chunk;
   }
 
   /** Decodes the entry, and overwrites its state with `state`. */
   #read(address: number, id: string, state: number): T | undefined {
-    const { source } = this.#segmentAt(address).writer;
-    const at = address % SEGMENT_BYTES_MAX;
+    const { source } = this.#chunkAt(address).writer;
+    const at = address % CHUNK_BYTES_MAX;
     if (source[at] === TAKEN) return undefined;
     source[at] = state;
     const end = at + sizeAt(source, at);
@@ -191,32 +191,32 @@ export class PackedCache<T> {
   /** Points the id to the end of the log. The caller appends its entry there. */
   #allocate(id: string, size: number): ByteWriter {
     let tail = this.#tail;
-    if (tail === undefined || tail.writer.length + size > this.#segmentBytes)
-      tail = this.#startSegment();
+    if (tail === undefined || tail.writer.length + size > this.#chunkBytes)
+      tail = this.#startChunk();
     tail.entries += 1;
     tail.live += 1;
     this.#index.set(id, addressIn(tail, tail.writer.length));
     return tail.writer;
   }
 
-  /** Replaces the tail with an empty segment. */
-  #startSegment(): Segment {
+  /** Replaces the tail with an empty chunk. */
+  #startChunk(): Chunk {
     const full = this.#tail;
     if (full?.live === 0) this.#free(full);
     else if (full !== undefined) this.#queue.add(full);
-    const segment: Segment = {
-      kind: "segment",
-      number: this.#freeNumbers.pop() ?? this.#segments.length,
-      writer: new ByteWriter(this.#segmentBytes),
+    const chunk: Chunk = {
+      kind: "chunk",
+      number: this.#freeNumbers.pop() ?? this.#chunks.length,
+      writer: new ByteWriter(this.#chunkBytes),
       entries: 0,
       live: 0,
       older: undefined,
       newer: undefined,
     };
-    this.#segments[segment.number] = segment;
-    this.#tail = segment;
-    this.#bytes += this.#segmentBytes;
-    return segment;
+    this.#chunks[chunk.number] = chunk;
+    this.#tail = chunk;
+    this.#bytes += this.#chunkBytes;
+    return chunk;
   }
 
   /** Gives up an entry that the index is about to lose. */
@@ -226,33 +226,33 @@ export class PackedCache<T> {
       this.#bytes -= place.bytes;
       return;
     }
-    const segment = this.#segmentAt(place);
-    segment.live -= 1;
-    if (segment.live === 0 && segment !== this.#tail) this.#free(segment);
+    const chunk = this.#chunkAt(place);
+    chunk.live -= 1;
+    if (chunk.live === 0 && chunk !== this.#tail) this.#free(chunk);
   }
 
   /** Its memory is left to the garbage collector and never reused, because callers may still have views of it. */
-  #free(segment: Segment): void {
-    this.#queue.delete(segment);
-    this.#segments[segment.number] = undefined;
-    this.#freeNumbers.push(segment.number);
-    this.#bytes -= this.#segmentBytes;
+  #free(chunk: Chunk): void {
+    this.#queue.delete(chunk);
+    this.#chunks[chunk.number] = undefined;
+    this.#freeNumbers.push(chunk.number);
+    this.#bytes -= this.#chunkBytes;
   }
 
   /**
    * Terminates because each step frees memory, clears the `isUsed` of a large entry, or is one of at most
-   * {@link SEGMENTS_COPIED_MAX} that copy a segment's entries.
+   * {@link CHUNKS_COPIED_MAX} that copy a chunk's entries.
    */
   #evict(): void {
-    let evictedSegments = 0;
+    let evictedChunks = 0;
     while (this.#isOverLimit) {
       const { oldest } = this.#queue;
-      assert(oldest !== undefined, "a cache over its limit has more than its last segment");
+      assert(oldest !== undefined, "a cache over its limit has more than its last chunk");
       if (oldest.kind === "large") {
         this.#evictLarge(oldest);
       } else {
-        this.#evictSegment(oldest, evictedSegments < SEGMENTS_COPIED_MAX);
-        evictedSegments += 1;
+        this.#evictChunk(oldest, evictedChunks < CHUNKS_COPIED_MAX);
+        evictedChunks += 1;
       }
     }
   }
@@ -268,15 +268,15 @@ export class PackedCache<T> {
     this.#queue.add(entry);
   }
 
-  #evictSegment(segment: Segment, mayCopy: boolean): void {
-    const { source, length } = segment.writer;
-    // If at most a quarter of its entries are live, the segment is compacted: even those that were not looked up are
+  #evictChunk(chunk: Chunk, mayCopy: boolean): void {
+    const { source, length } = chunk.writer;
+    // If at most a quarter of its entries are live, the chunk is compacted: even those that were not looked up are
     // copied. Otherwise overwrites of a few keys would push out the others that happen to lie between them.
-    const isSparse = segment.live <= segment.entries / 4;
-    // Stop at the last live entry. That frees the segment, and a new one may then get its number and its addresses.
-    for (let at = 0; at < length && segment.live > 0; at += sizeAt(source, at)) {
+    const isSparse = chunk.live <= chunk.entries / 4;
+    // Stop at the last live entry. That frees the chunk, and a new one may then get its number and its addresses.
+    for (let at = 0; at < length && chunk.live > 0; at += sizeAt(source, at)) {
       const id = idAt(source, at);
-      const address = addressIn(segment, at);
+      const address = addressIn(chunk, at);
       // A dead entry: its id has been deleted, or set again elsewhere.
       if (this.#index.get(id) !== address) continue;
       const isWorthKeeping = source[at] === USED || (source[at] === STORED && isSparse);
@@ -298,8 +298,8 @@ export class PackedCache<T> {
   }
 }
 
-function addressIn(segment: Segment, at: number): number {
-  return segment.number * SEGMENT_BYTES_MAX + at;
+function addressIn(chunk: Chunk, at: number): number {
+  return chunk.number * CHUNK_BYTES_MAX + at;
 }
 
 /** The size of the packed entry at this offset. */

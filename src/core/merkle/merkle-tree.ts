@@ -2,18 +2,18 @@ import { DecodeError, type ByteReader, type ByteWriter } from "../encoding/codec
 import { hash32 } from "../encoding/hash.ts";
 import type { RecordKey } from "../record-key.ts";
 
-/** Each key hashes to a slot. A segment is a range of slots, so trees of different sizes can be compared. */
+/** Each key hashes to a slot. A leaf covers a range of slots, so trees of different sizes can be compared. */
 export const SLOT_COUNT = 4_096;
 /**
- * The sizes that a tree can have, in leaves. Each leaf covers one segment. Each size must divide the next, so that a
- * leaf of a smaller tree is made of entire leaves of a larger one.
+ * The sizes that a tree can have, in leaves. Each size must divide the next, so that a leaf of a smaller tree is made
+ * of entire leaves of a larger one.
  */
-const SEGMENT_COUNTS = [1, 256, SLOT_COUNT];
-/** A tree grows to the next size when its segments average more keys than this. */
-const SEGMENT_KEYS_MAX = 256;
+const LEAF_COUNTS = [1, 256, SLOT_COUNT];
+/** A tree grows to the next size when its leaves average more keys than this. */
+const LEAF_KEYS_MAX = 256;
 
 /** The slots from `first` up to, but not including, `end`. */
-export interface Segment {
+export interface SlotRange {
   readonly first: number;
   readonly end: number;
 }
@@ -23,7 +23,7 @@ export function slotOf(key: RecordKey): number {
 }
 
 /**
- * The hashes of one bucket's records in one partition. A leaf is the XOR of the record hashes in its segment, and the
+ * The hashes of one bucket's records in one partition. A leaf is the XOR of the record hashes in its slots, and the
  * root is the XOR of the leaves, so a write updates both without reading other records.
  */
 export class MerkleTree {
@@ -31,17 +31,17 @@ export class MerkleTree {
   keys = 0;
   readonly #leaves: number[];
 
-  constructor(segmentCount = 1) {
-    this.#leaves = Array.from({ length: segmentCount }, () => 0);
+  constructor(leafCount = 1) {
+    this.#leaves = Array.from({ length: leafCount }, () => 0);
   }
 
   /** @throws DecodeError */
   static decode(reader: ByteReader): MerkleTree {
-    const segmentCount = reader.u16();
-    if (!SEGMENT_COUNTS.includes(segmentCount)) throw new DecodeError("invalid tree size");
-    const tree = new MerkleTree(segmentCount);
+    const leafCount = reader.u16();
+    if (!LEAF_COUNTS.includes(leafCount)) throw new DecodeError("invalid tree size");
+    const tree = new MerkleTree(leafCount);
     tree.keys = reader.u32();
-    for (let slot = 0; slot < SLOT_COUNT; slot += SLOT_COUNT / segmentCount) {
+    for (let slot = 0; slot < SLOT_COUNT; slot += SLOT_COUNT / leafCount) {
       tree.update(slot, reader.u32(), 0);
     }
     return tree;
@@ -49,30 +49,30 @@ export class MerkleTree {
 
   /** Layout, with sizes in bytes: number of leaves, 2 | number of keys, 4 | each leaf, 4 */
   encode(writer: ByteWriter): void {
-    writer.u16(this.segmentCount);
+    writer.u16(this.leafCount);
     writer.u32(this.keys);
     for (const leaf of this.#leaves) writer.u32(leaf >>> 0);
   }
 
-  get segmentCount(): number {
+  get leafCount(): number {
     return this.#leaves.length;
   }
 
   /**
-   * Whether its keys are in the segment index, which lists keys by slot on disk (`segment-index.ts`). The keys of a
-   * tree with one segment are found by a range scan.
+   * Whether its keys are in the slot index, which lists keys by slot on disk (`slot-index.ts`). The keys of a
+   * tree with one leaf are found by a range scan.
    */
   get isIndexed(): boolean {
-    return this.segmentCount > 1;
+    return this.leafCount > 1;
   }
 
-  /** Whether to rebuild it from the records with {@link fittingSegmentCount} leaves. A leaf's hash cannot be split. */
+  /** Whether to rebuild it from the records with {@link fittingLeafCount} leaves. A leaf's hash cannot be split. */
   get isOverfull(): boolean {
-    return this.keys > this.segmentCount * SEGMENT_KEYS_MAX && this.segmentCount < SLOT_COUNT;
+    return this.keys > this.leafCount * LEAF_KEYS_MAX && this.leafCount < SLOT_COUNT;
   }
 
-  get fittingSegmentCount(): number {
-    return SEGMENT_COUNTS.find((count) => this.keys <= count * SEGMENT_KEYS_MAX) ?? SLOT_COUNT;
+  get fittingLeafCount(): number {
+    return LEAF_COUNTS.find((count) => this.keys <= count * LEAF_KEYS_MAX) ?? SLOT_COUNT;
   }
 
   /** @param delta the XOR of a record's old and new hash */
@@ -84,27 +84,27 @@ export class MerkleTree {
     this.keys = Math.max(0, this.keys + addedKeys);
   }
 
-  /** @returns undefined if the segment is not made of entire leaves. */
-  hashOf({ first, end }: Segment): number | undefined {
-    const width = SLOT_COUNT / this.segmentCount;
+  /** @returns undefined if the slot range is not made of entire leaves. */
+  hashOf({ first, end }: SlotRange): number | undefined {
+    const width = SLOT_COUNT / this.leafCount;
     if (first % width !== 0 || end % width !== 0) return undefined;
     let hash = 0;
     for (let at = first / width; at < end / width; at++) hash ^= this.#leaves[at] ?? 0;
     return hash;
   }
 
-  /** The segments in which the trees differ, at the resolution of the smaller tree. */
-  differences(other: MerkleTree): readonly Segment[] {
-    const width = SLOT_COUNT / Math.min(this.segmentCount, other.segmentCount);
-    const segments: Segment[] = [];
+  /** The slot ranges in which the trees differ, at the resolution of the smaller tree. */
+  differences(other: MerkleTree): readonly SlotRange[] {
+    const width = SLOT_COUNT / Math.min(this.leafCount, other.leafCount);
+    const slotRanges: SlotRange[] = [];
     for (let first = 0; first < SLOT_COUNT; first += width) {
-      const segment = { first, end: first + width };
-      if (this.hashOf(segment) !== other.hashOf(segment)) segments.push(segment);
+      const slotRange = { first, end: first + width };
+      if (this.hashOf(slotRange) !== other.hashOf(slotRange)) slotRanges.push(slotRange);
     }
-    return segments;
+    return slotRanges;
   }
 
   #leafOf(slot: number): number {
-    return Math.floor((slot * this.segmentCount) / SLOT_COUNT);
+    return Math.floor((slot * this.leafCount) / SLOT_COUNT);
   }
 }

@@ -2,7 +2,7 @@ import { copyBytes, copyUnpooled, EMPTY_BYTES } from "../encoding/bytes.ts";
 import { ByteReader, DecodeError, NewerFormatError, type ByteWriter } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import { isBucketName, isNodeId, type BucketName, type NodeId } from "../ids.ts";
-import { MerkleTree, SLOT_COUNT, type Segment } from "../merkle/merkle-tree.ts";
+import { MerkleTree, SLOT_COUNT, type SlotRange } from "../merkle/merkle-tree.ts";
 import type { RecordKey } from "../record-key.ts";
 import type { ReplicaResponse } from "../response.ts";
 import { decodeKey, encodeKey } from "./key-group.ts";
@@ -31,11 +31,7 @@ export interface TreeId {
 
 export interface TreeKeysRequest extends TreeId {
   readonly kind: "keys";
-  /**
-   * Each key hashes to one of `SLOT_COUNT` slots. A segment is a range of slots, such as one leaf's; `end` is
-   * exclusive.
-   */
-  readonly segment: Segment;
+  readonly slotRange: SlotRange;
   /** The `next` of the previous page. */
   readonly after: Uint8Array | undefined;
 }
@@ -86,8 +82,8 @@ export function encodeTreeRequest(writer: ByteWriter, request: TreeRequest): voi
   if (request.kind === "buckets") return;
   writer.shortText(request.bucket);
   if (request.kind === "leaves") return;
-  writer.u16(request.segment.first);
-  writer.u16(request.segment.end);
+  writer.u16(request.slotRange.first);
+  writer.u16(request.slotRange.end);
   encodeCursor(writer, request.after);
 }
 
@@ -105,10 +101,10 @@ export function decodeTreeRequest(reader: ByteReader): TreeRequest {
   if (kind === "buckets") return { kind, partition };
   const bucket = decodeBucket(reader);
   if (kind === "leaves") return { kind, partition, bucket };
-  const segment = { first: reader.u16(), end: reader.u16() };
-  if (segment.first >= segment.end || segment.end > SLOT_COUNT)
-    throw new DecodeError("invalid segment");
-  return { kind, partition, bucket, segment, after: decodeCursor(reader) };
+  const slotRange = { first: reader.u16(), end: reader.u16() };
+  if (slotRange.first >= slotRange.end || slotRange.end > SLOT_COUNT)
+    throw new DecodeError("invalid slot range");
+  return { kind, partition, bucket, slotRange, after: decodeCursor(reader) };
 }
 
 export function encodeTreeResponse(

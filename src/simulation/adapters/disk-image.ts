@@ -6,7 +6,7 @@ export interface LogEntry {
   readonly writes: readonly { readonly id: string; value: Uint8Array | undefined }[];
 }
 
-interface LogSegment {
+interface LogFile {
   readonly entries: LogEntry[];
   /** How many leading entries are known to be on disk. */
   synced: number;
@@ -23,10 +23,10 @@ export class DiskImage {
   #visible = new Map<string, Uint8Array>();
   /** The sorted ids; undefined if they have not been sorted since a restart. */
   #sorted: string[] | undefined;
-  /** The data that survives any power loss. The segments hold newer writes. */
+  /** The data that survives any power loss. The log files hold newer writes. */
   readonly #durable = new Map<string, Uint8Array>();
   #durableBytes = 0;
-  #segments: LogSegment[] = [{ entries: [], synced: 0 }];
+  #logFiles: LogFile[] = [{ entries: [], synced: 0 }];
   /** A partial batch is in the middle of the log, so later writes are lost on recovery. */
   #torn = false;
   /** Keys whose block is unreadable until they are rewritten. */
@@ -35,13 +35,13 @@ export class DiskImage {
 
   /** False for a database that lost power before its first fsync: LevelDB does not open it. */
   get opens(): boolean {
-    return this.#everSynced || this.#segments.some(({ entries }) => entries.length > 0);
+    return this.#everSynced || this.#logFiles.some(({ entries }) => entries.length > 0);
   }
 
   /** The size of tables and logs. */
   get usedBytes(): number {
     let bytes = this.#durableBytes;
-    for (const { entries } of this.#segments) {
+    for (const { entries } of this.#logFiles) {
       for (const { writes } of entries) {
         for (const { id, value } of writes) bytes += sizeOf(id, value);
       }
@@ -81,7 +81,7 @@ export class DiskImage {
         value: value === undefined ? undefined : copyBytes(value),
       })),
     };
-    if (!this.#torn) this.#segments.at(-1)?.entries.push(entry);
+    if (!this.#torn) this.#logFiles.at(-1)?.entries.push(entry);
     return entry;
   }
 
@@ -119,7 +119,7 @@ export class DiskImage {
    */
   sync(entry: LogEntry): void {
     this.#everSynced = true;
-    const file = this.#segments.find(({ entries }) => entries.includes(entry));
+    const file = this.#logFiles.find(({ entries }) => entries.includes(entry));
     if (file !== undefined) file.synced = file.entries.length;
     this.#fold();
   }
@@ -132,7 +132,7 @@ export class DiskImage {
     const isSame = (value: Uint8Array | undefined): boolean =>
       value !== undefined && equalBytes(value, sound);
     if (isSame(this.#durable.get(id))) this.#keep(id, rotten);
-    for (const { entries } of this.#segments) {
+    for (const { entries } of this.#logFiles) {
       for (const { writes } of entries) {
         for (const write of writes)
           if (write.id === id && isSame(write.value)) write.value = rotten;
@@ -143,20 +143,20 @@ export class DiskImage {
 
   /** Begins a new log file. All files before the current one have become tables by then, synced. */
   rotate(): void {
-    for (const older of this.#segments.slice(0, -1)) older.synced = older.entries.length;
-    this.#segments.push({ entries: [], synced: 0 });
+    for (const older of this.#logFiles.slice(0, -1)) older.synced = older.entries.length;
+    this.#logFiles.push({ entries: [], synced: 0 });
     this.#fold();
   }
 
   /** Turns all logs into tables, synced. */
   flush(): void {
-    for (const segment of this.#segments) segment.synced = segment.entries.length;
+    for (const file of this.#logFiles) file.synced = file.entries.length;
     this.#fold();
   }
 
   /** Of the entries after the last fsync of each log file, keeps only the first `keep(unsynced)`. */
   losePower(keep: (unsynced: number) => number): void {
-    for (const { entries, synced } of this.#segments) {
+    for (const { entries, synced } of this.#logFiles) {
       entries.length = synced + keep(entries.length - synced);
     }
     this.recover();
@@ -165,10 +165,10 @@ export class DiskImage {
   /** Simulates LevelDB's recovery on open: the content of the logs is written to tables and synced. */
   recover(): void {
     this.#torn = false;
-    for (const segment of this.#segments) segment.synced = segment.entries.length;
-    if (this.#segments.some(({ entries }) => entries.length > 0)) this.#everSynced = true;
+    for (const file of this.#logFiles) file.synced = file.entries.length;
+    if (this.#logFiles.some(({ entries }) => entries.length > 0)) this.#everSynced = true;
     this.#fold();
-    this.#segments = [{ entries: [], synced: 0 }];
+    this.#logFiles = [{ entries: [], synced: 0 }];
     this.#visible = new Map(this.#durable);
     this.#sorted = undefined;
   }
@@ -176,14 +176,14 @@ export class DiskImage {
   /** Moves the synced entries out of the logs, up to the first entry that is not synced. */
   #fold(): void {
     for (;;) {
-      const oldest = this.#segments[0];
+      const oldest = this.#logFiles[0];
       if (oldest === undefined) return;
       for (const { writes } of oldest.entries.splice(0, oldest.synced)) {
         for (const { id, value } of writes) this.#keep(id, value);
       }
       oldest.synced = 0;
-      if (oldest.entries.length > 0 || this.#segments.length === 1) return;
-      this.#segments.shift();
+      if (oldest.entries.length > 0 || this.#logFiles.length === 1) return;
+      this.#logFiles.shift();
     }
   }
 

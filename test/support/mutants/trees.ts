@@ -21,7 +21,7 @@ export const TREES: Readonly<Record<string, Mutant>> = {
   "tombstone-collected-on-equal-trees": {
     breaks: "equal trees count as a scrub pass, so a wrong tree resurrects a deleted value",
     file: "src/node/maintenance/repair/scrub",
-    find: "await this.#compareSegment(pass.next);",
+    find: "await this.#compareTimeSlice(pass.next);",
     replace:
       'void (this.#isComplete = this.trees.view.peers.every((it) => it.result === "verified"));',
     also: [

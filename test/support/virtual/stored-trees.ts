@@ -1,6 +1,6 @@
 import { hex } from "../../../src/core/encoding/bytes.ts";
 import { MerkleTree, slotOf } from "../../../src/core/merkle/merkle-tree.ts";
-import { indexKey } from "../../../src/core/merkle/segment-index.ts";
+import { indexKey } from "../../../src/core/merkle/slot-index.ts";
 import {
   bucketOfRecordKey,
   isRecordKey,
@@ -42,7 +42,7 @@ export async function inconsistentTrees(
   }
   for (const [partition, { isStale, trees }] of forest.partitions) {
     for (const [bucket, tree] of isStale ? [] : trees) {
-      const left = tree.differences(new MerkleTree(tree.segmentCount));
+      const left = tree.differences(new MerkleTree(tree.leafCount));
       if (tree.keys > 0 || left.length > 0) wrong.add(`${partition}/${bucket}`);
     }
   }

@@ -32,13 +32,13 @@ const PAGE_MS_MAX = 10_000;
 const RECONNECT_POLL_MS = 1_000;
 const RECONNECT_MS_MAX = 30_000;
 /**
- * A segment is a time slice of a pass (unrelated to `partitionSegments`, the part of a key that is hashed).
- * A pass stores its position after each segment, so a restart costs at most one. Within these limits a segment takes a
- * twelfth of `forgetAfterMs`, the retention time of tombstones, so that a short retention gives short segments.
+ * A pass stores its position after each time slice, so a restart costs at most one. Within these limits a time slice
+ * takes a twelfth of `forgetAfterMs`, the retention time of tombstones, so that a short retention gives short time
+ * slices.
  */
-const SEGMENT_MS = { min: 2_000, max: 300_000 };
+const TIME_SLICE_MS = { min: 2_000, max: 300_000 };
 /** After this many failures, a pass that only repairs comes first, so that one bad key does not starve all others. */
-const SEGMENT_ATTEMPTS_MAX = 3;
+const TIME_SLICE_ATTEMPTS_MAX = 3;
 
 export interface AntiEntropyOptions {
   /** 0 disables the scrub, hints and periodic tree exchanges. */
@@ -47,7 +47,10 @@ export interface AntiEntropyOptions {
 }
 
 interface ScrubModules extends RepairModules, ResumableScanModules {
-  /** Encloses a segment. `open` notes the members' state; `close` flushes them, and says whether the segment counts. */
+  /**
+   * Encloses a time slice. `open` notes the members' state; `close` flushes them, and says whether the time slice
+   * counts.
+   */
   readonly barrier: Pick<SyncBarrier, "close" | "open">;
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   readonly tombstoneGc: TombstoneGc;
@@ -71,7 +74,8 @@ const START: Position = { bucket: "", group: 0 };
  * new writes up to that timestamp. When the pass is complete, the replicas are therefore equal up to 200 for good. Once
  * every member has completed such a pass, the GC watermark can rise to 200, and tombstones up to it are collected.
  *
- * The evidence stays valid after a restart, because `SyncBarrier` makes every member flush what a segment has compared.
+ * The evidence stays valid after a restart, because `SyncBarrier` makes every member flush what a time slice has
+ * compared.
  */
 interface Evidence {
   /** The layout and the members' data directories, from `SyncBarrier`. Evidence from another scope is discarded. */
@@ -83,10 +87,10 @@ interface Evidence {
 }
 
 /**
- * - `at-last-key`: the segment reached the last key, which ends this run. If it failed, the next run repeats it.
- * - `keys-left`: the run goes on with the next segment, or repeats a failed one.
+ * - `at-last-key`: the time slice reached the last key, which ends this run. If it failed, the next run repeats it.
+ * - `keys-left`: the run goes on with the next time slice, or repeats a failed one.
  */
-type SegmentEnd = "at-last-key" | "keys-left";
+type TimeSliceEnd = "at-last-key" | "keys-left";
 
 /** How many replicas returned a page, and how many rejected the request because the page contains corrupt data. */
 interface PageCounts {
@@ -113,9 +117,9 @@ interface PartitionGroup extends PlacedBucket {
  *
  * Invariant: a pass is reported to `TombstoneGc` only if it compared every key on all its replicas, and repaired every
  * difference. If it skipped one page of n3, which had missed a delete, the other replicas would collect the tombstone,
- * and n3's value would come back. A pass can take hours, so it advances in segments of a few minutes. A segment with a
- * gap (a missing response, a failed repair or an old transaction lock) is repeated. While a member is down, the node
- * runs passes that only repair, with a cursor of their own. See docs/design/003-anti-entropy.md.
+ * and n3's value would come back. A pass can take hours, so it advances in time slices of a few minutes. A time slice
+ * with a gap (a missing response, a failed repair or an old transaction lock) is repeated. While a member is down, the
+ * node runs passes that only repair, with a cursor of their own. See docs/design/003-anti-entropy.md.
  *
  * "Up" means `isPrompt`: the failure detector expects the node to respond quickly.
  */
@@ -124,19 +128,19 @@ export class Scrub extends Worker {
   isUrgent = false;
   /** The runs of this worker that have ended, whether or not they completed a pass. */
   passes = 0;
-  readonly #segmentMs: number;
+  readonly #timeSliceMs: number;
   /** The stored progress of the passes that count as evidence. */
   readonly #evidence: ResumableScan<Evidence>;
   /** The position of passes that only repair, because they cannot count as evidence. */
   readonly #repairOnlyCursor: ResumableScan<Position>;
-  /** Consecutive failed attempts at a segment that should count as evidence. */
-  #failedSegments = 0;
+  /** Consecutive failed attempts at a time slice that should count as evidence. */
+  #failedTimeSlices = 0;
   readonly #modules: ScrubModules;
   readonly #repairs: Repairs;
   readonly #pacer: Pacer;
   /** A pass is about to begin, and so also serves any request that arrives now. */
   #isAboutToBegin = false;
-  /** So far in this segment, all replicas of every key were compared, and all differences were repaired. */
+  /** So far in this time slice, all replicas of every key were compared, and all differences were repaired. */
   #isComplete = true;
 
   constructor(options: AntiEntropyOptions & TombstoneGcOptions, modules: ScrubModules) {
@@ -148,10 +152,10 @@ export class Scrub extends Worker {
     });
     this.#modules = modules;
     this.#repairs = new Repairs(modules);
-    // A `forgetAfterMs` of 0 turns tombstone collection off, and gives the longest segments.
-    this.#segmentMs = Math.min(
-      Math.max(options.forgetAfterMs / 12 || Infinity, SEGMENT_MS.min),
-      SEGMENT_MS.max,
+    // A `forgetAfterMs` of 0 turns tombstone collection off, and gives the longest time slices.
+    this.#timeSliceMs = Math.min(
+      Math.max(options.forgetAfterMs / 12 || Infinity, TIME_SLICE_MS.min),
+      TIME_SLICE_MS.max,
     );
     this.#evidence = new ResumableScan("scrub-evidence", this, modules);
     this.#repairOnlyCursor = new ResumableScan("scrub", this, modules);
@@ -172,8 +176,8 @@ export class Scrub extends Worker {
     await this.#waitForReconnected();
     this.#isAboutToBegin = false;
     while (!this.isStopped) {
-      let end = await this.#evidenceSegment();
-      if (end === "no-evidence") end = await this.#repairOnlySegment();
+      let end = await this.#evidenceTimeSlice();
+      if (end === "no-evidence") end = await this.#repairOnlyTimeSlice();
       if (end === "at-last-key") break;
     }
     this.passes += 1;
@@ -198,19 +202,19 @@ export class Scrub extends Worker {
   }
 
   /**
-   * Runs the next segment of the pass that counts as evidence. The pass keeps the fence with which it began. A segment
-   * advances it only if it had no gap and `barrier.close` has succeeded.
+   * Runs the next time slice of the pass that counts as evidence. The pass keeps the fence with which it began. A time
+   * slice advances it only if it had no gap and `barrier.close` has succeeded.
    * @returns `no-evidence` if none can be gathered now
    */
-  async #evidenceSegment(): Promise<SegmentEnd | "no-evidence"> {
+  async #evidenceTimeSlice(): Promise<TimeSliceEnd | "no-evidence"> {
     const { barrier, tombstoneGc } = this.#modules;
     const stored = await this.#evidence.load();
-    // Needed for every segment: `onPassComplete` is ignored after a new layout or resync since this call.
+    // Needed for every time slice: `onPassComplete` is ignored after a new layout or resync since this call.
     const fence = await tombstoneGc.beginPass();
     const opening = barrier.open();
-    // There is no opening while a member is down or out of sync. That is not a failure of the segment.
-    if (opening === undefined) this.#failedSegments = 0;
-    if (opening === undefined || this.#failedSegments >= SEGMENT_ATTEMPTS_MAX) return "no-evidence";
+    // There is no opening while a member is down or out of sync. That is not a failure of the time slice.
+    if (opening === undefined) this.#failedTimeSlices = 0;
+    if (opening === undefined || this.#failedTimeSlices >= TIME_SLICE_ATTEMPTS_MAX) return "no-evidence";
     const { scope } = opening;
     const known = stored?.scope === scope ? stored : { scope, compared: NO_TIMESTAMP };
     // After a restart, `TombstoneGc` learns of the last complete pass from the stored evidence.
@@ -218,36 +222,36 @@ export class Scrub extends Worker {
     const pass = known.pass ?? { fence, next: START };
     // The write fences of some members are not known yet.
     if (pass.fence === NO_TIMESTAMP) return "no-evidence";
-    const next = await this.#compareSegment(pass.next);
+    const next = await this.#compareTimeSlice(pass.next);
     const isEntirePass = known.pass === undefined && next === undefined;
     const counts = this.#isComplete && !this.isStopped && (await barrier.close(opening, this));
     if (!counts) {
       // The stored position stays. Repeated failures lead to a pass that only repairs, to reach the other keys.
-      if (!isEntirePass) this.#failedSegments += 1;
+      if (!isEntirePass) this.#failedTimeSlices += 1;
       return next === undefined ? "at-last-key" : "keys-left";
     }
-    this.#failedSegments = 0;
+    this.#failedTimeSlices = 0;
     if (next !== undefined) {
       await this.#evidence.save({ ...known, pass: { ...pass, next } });
       return "keys-left";
     }
-    // A pass of one segment clears the stored evidence: after a restart, it is cheap to repeat.
+    // A pass of one time slice clears the stored evidence: after a restart, it is cheap to repeat.
     await this.#evidence.save(isEntirePass ? undefined : { scope, compared: pass.fence });
     tombstoneGc.onPassComplete(pass.fence);
     return "at-last-key";
   }
 
-  async #repairOnlySegment(): Promise<SegmentEnd> {
-    const next = await this.#compareSegment((await this.#repairOnlyCursor.load()) ?? START);
+  async #repairOnlyTimeSlice(): Promise<TimeSliceEnd> {
+    const next = await this.#compareTimeSlice((await this.#repairOnlyCursor.load()) ?? START);
     if (!this.isStopped) await this.#repairOnlyCursor.save(next);
     if (next !== undefined) return "keys-left";
-    this.#failedSegments = 0;
+    this.#failedTimeSlices = 0;
     return "at-last-key";
   }
 
-  /** @returns where the next segment begins; undefined after the last key */
-  async #compareSegment(from: Position): Promise<Position | undefined> {
-    const until = this.clock.now() + this.#segmentMs;
+  /** @returns where the next time slice begins; undefined after the last key */
+  async #compareTimeSlice(from: Position): Promise<Position | undefined> {
+    const until = this.clock.now() + this.#timeSliceMs;
     this.#isComplete = true;
     const buckets = [...this.#modules.clusterConfig().buckets].filter(
       ([name]) => name >= from.bucket,
@@ -313,13 +317,13 @@ export class Scrub extends Worker {
   }
 
   /**
-   * Runs {@link #compareOnce}, and retries once if that made the segment incomplete. A replica that was briefly busy
-   * must not invalidate the whole segment.
+   * Runs {@link #compareOnce}, and retries once if that made the time slice incomplete. A replica that was briefly busy
+   * must not invalidate the whole time slice.
    */
   async #compareWithRetry(group: PartitionGroup, after: Key | undefined): Promise<Key | undefined> {
     const wasComplete = this.#isComplete;
     const through = await this.#compareOnce(group, after);
-    // Both true: this page had no gap. Both false: an earlier page has already spoilt the segment.
+    // Both true: this page had no gap. Both false: an earlier page has already spoilt the time slice.
     if (this.#isComplete === wasComplete || this.isStopped) return through;
     await this.#waitForReconnected();
     this.#isComplete = true;
@@ -438,7 +442,9 @@ export class Scrub extends Worker {
     return Promise.all(nodes.filter((node) => replicas.isPrompt(node)).map(responseOf));
   }
 
-  /** Marks the segment as incomplete, unless the bucket has one replica: no other could bring a deleted value back. */
+  /**
+   * Marks the time slice as incomplete, unless the bucket has one replica: no other could bring a deleted value back.
+   */
   #noteGap(bucket: BucketName): void {
     const properties = this.#modules.clusterConfig().buckets.get(bucket);
     if (properties !== undefined && properties.n > 1) this.#isComplete = false;

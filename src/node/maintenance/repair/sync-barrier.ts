@@ -27,8 +27,8 @@ interface SyncBarrierModules {
   readonly store: Pick<Store, "commits" | "directory" | "put" | "putTracked" | "watermark">;
 }
 
-/** The members' data directories at the start of a segment of the scrub. */
-export interface SegmentStart {
+/** The members' data directories at the start of a time slice of the scrub. */
+export interface TimeSliceStart {
   /** The layout and all directory ids, as text. If it changes, the scrub's pass starts again. */
   readonly scope: string;
   /** Identifies each member's current run, the time from one start of its process to the next. */
@@ -37,18 +37,19 @@ export interface SegmentStart {
 
 /**
  * Keeps the scrub's progress valid across restarts. The scrub compares all replicas, and tombstones are collected only
- * after a complete pass of it. It works in segments, and encloses each in `open` and `close`.
+ * after a complete pass of it. It works in time slices, and encloses each in `open` and `close`.
  *
  * A member's commit position (`DirectoryState.position`) counts its tracked batches: those with an fsync and with data
  * that peers depend on. Heartbeats report it, and peers store it. A member that turns out to be behind the position
  * that they have stored has lost data, and takes a new directory id.
  *
- * Invariant: a segment counts only if everything that it read from any member is on that member's disk, and stays there
- * unless the member gets a new directory id. Three events would break it, and each could resurrect a deleted value:
+ * Invariant: a time slice counts only if everything that it read from any member is on that member's disk, and stays
+ * there unless the member gets a new directory id. Three events would break it, and each could resurrect a deleted
+ * value:
  *
- * 1. A member loses power after the segment, and with it an unsynced tombstone or a newer value that hid an older one.
- *    So `close` makes every member flush.
- * 2. It loses power during the segment, and flushes only after its restart. So the flush must come from the run that
+ * 1. A member loses power after the time slice, and with it an unsynced tombstone or a newer value that hid an older
+ *    one. So `close` makes every member flush.
+ * 2. It loses power during the time slice, and flushes only after its restart. So the flush must come from the run that
  *    `open` saw.
  * 3. Its disk is restored to a state from before the flush. Peers detect that only up to the commit position that they
  *    have stored, which lags by seconds. So `close` waits until this node has stored the position of the flush. A
@@ -67,7 +68,7 @@ export class SyncBarrier {
   }
 
   /** Changes nothing, so `close` calls it too. @returns undefined while a member is down or needs a resync */
-  open(): SegmentStart | undefined {
+  open(): TimeSliceStart | undefined {
     const { clusterConfig, membership, resync, self, store } = this.#modules;
     const { layout } = clusterConfig();
     if (!resync.isFullyInSync) return undefined;
@@ -82,8 +83,8 @@ export class SyncBarrier {
     return { scope: [layout.epoch.number, layout.epoch.hash, ...ids].join(), runs };
   }
 
-  /** @returns whether the segment since `open` counts */
-  async close({ runs, scope }: SegmentStart, worker: Worker): Promise<boolean> {
+  /** @returns whether the time slice since `open` counts */
+  async close({ runs, scope }: TimeSliceStart, worker: Worker): Promise<boolean> {
     const flushes = this.#isFinal ? [...runs].map((run) => this.#flushMember(...run, worker)) : [];
     const isFlushed = (await Promise.all(flushes)).every(Boolean);
     return isFlushed && this.open()?.scope === scope;

@@ -1,7 +1,7 @@
 import { EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import { slotOf, type MerkleTree } from "../../../core/merkle/merkle-tree.ts";
-import { indexKey, indexRange } from "../../../core/merkle/segment-index.ts";
+import { indexKey, indexRange } from "../../../core/merkle/slot-index.ts";
 import type { RecordKey } from "../../../core/record-key.ts";
 import type { BaseModules } from "../../../ports/base-modules.ts";
 import type { Instant } from "../../../ports/clock.ts";
@@ -36,9 +36,6 @@ interface TreeBuilderModules extends BaseModules {
  * Builds Merkle trees by scanning records. Commits normally keep the trees up to date, so this is needed in two cases.
  * A partition's trees are stale, for example after a gap in their journal, and cannot be compared until they are
  * rebuilt. Or a tree is overfull: it has too many keys per leaf, and grows to more leaves.
- *
- * Each key hashes to a slot, and each leaf covers a range of slots, its segment. A tree with several segments is
- * indexed: the segment index on disk lists its keys by slot, so that the keys of one leaf can be found.
  */
 export class TreeBuilder extends Worker {
   readonly #modules: TreeBuilderModules;
@@ -127,7 +124,7 @@ export class TreeBuilder extends Worker {
     return true;
   }
 
-  /** Gives every bucket a tree of one segment, because its number of keys is not known yet. */
+  /** Gives every bucket a tree of one leaf, because its number of keys is not known yet. */
   async #rebuild(partition: number): Promise<void> {
     const { store } = this.#modules;
     const range = rangeOf(partition, undefined);
@@ -136,7 +133,7 @@ export class TreeBuilder extends Worker {
       {
         partition,
         range,
-        segmentCountOf: () => 1,
+        leafCountOf: () => 1,
         isEnded: () => this.isStopped,
         onPage: () => this.#pacers.rebuild.pace(),
         onDone: (built) => {
@@ -150,7 +147,7 @@ export class TreeBuilder extends Worker {
 
   async #grow(partition: number, bucket: BucketName, tree: MerkleTree): Promise<void> {
     const { store } = this.#modules;
-    const { fittingSegmentCount, isIndexed, isOverfull } = tree;
+    const { fittingLeafCount, isIndexed, isOverfull } = tree;
     // Commits may have removed keys while the partition's other trees grew.
     if (!isOverfull) return;
     const range = rangeOf(partition, bucket);
@@ -163,7 +160,7 @@ export class TreeBuilder extends Worker {
         range,
         // Commits maintain the index during the scan, so that it misses no concurrent write.
         indexes: bucket,
-        segmentCountOf: () => fittingSegmentCount,
+        leafCountOf: () => fittingLeafCount,
         isEnded: () => this.isStopped,
         onPage: (keys) =>
           this.#finishPage(isIndexed ? [] : keys.map(indexEntryOf), this.#pacers.grow),

@@ -57,7 +57,7 @@ export class TreeCheck extends Worker {
       {
         partition,
         range: rangeOf(partition, undefined),
-        segmentCountOf: (bucket) => store.trees.of(partition)?.get(bucket)?.segmentCount ?? 1,
+        leafCountOf: (bucket) => store.trees.of(partition)?.get(bucket)?.leafCount ?? 1,
         isEnded: () => this.isStopped,
         onPage: (keys) => this.#pacer.pace(keys.length),
         onDone: (actual) => {

@@ -1,6 +1,6 @@
 import type { NodeId } from "../../../core/ids.ts";
 import { BATCH_ITEMS_MAX } from "../../../core/limits/batch-limits.ts";
-import { MerkleTree, SLOT_COUNT, type Segment } from "../../../core/merkle/merkle-tree.ts";
+import { MerkleTree, SLOT_COUNT, type SlotRange } from "../../../core/merkle/merkle-tree.ts";
 import type {
   TreeId,
   TreeKeysRequest,
@@ -15,8 +15,7 @@ const PARTITIONS_AT_ONCE = 4;
 /** The rough cost of one request, and of finding one key through the index, in keys read by a range scan. */
 const REQUEST_COST = 100;
 const LOOKUP_COST = 2;
-/** Each key hashes to one of `SLOT_COUNT` slots, and a segment is a range of them. This one is the entire tree. */
-const ALL_SLOTS: Segment = { first: 0, end: SLOT_COUNT };
+const ALL_SLOTS: SlotRange = { first: 0, end: SLOT_COUNT };
 
 /**
  * The trees whose roots differ although the peer has nothing that this node needs, each with the XOR of the two roots.
@@ -43,8 +42,8 @@ interface TreeDescentModules {
 
 /**
  * One tree exchange with one peer, which only pulls. It compares hashes from coarse to fine, and descends wherever they
- * differ: partitions, then the roots of each bucket's Merkle tree, then its leaves (segments), and then the keys in a
- * segment. The keys that differ are repaired in batches.
+ * differ: partitions, then the roots of each bucket's Merkle tree, then its leaves, and then the keys in a leaf. The
+ * keys that differ are repaired in batches.
  */
 export class TreeDescent {
   /** Filled by `run`. The caller passes it to the constructor of the next exchange with this peer. */
@@ -113,13 +112,13 @@ export class TreeDescent {
 
   /** @returns whether the tree is covered: the peer has nothing that this node lacks. False if a request failed. */
   async #compareTree(tree: TreeId): Promise<boolean> {
-    const segments = await this.#differingSegments(tree);
-    if (segments === undefined) return false;
+    const slotRanges = await this.#differingSlotRanges(tree);
+    if (slotRanges === undefined) return false;
     let isCovered = true;
-    for (const segment of segments) {
+    for (const slotRange of slotRanges) {
       let after: Uint8Array | undefined;
       do {
-        const request: TreeKeysRequest = { kind: "keys", ...tree, segment, after };
+        const request: TreeKeysRequest = { kind: "keys", ...tree, slotRange, after };
         const page = await this.#modules.throttled(() => this.#comparePage(request));
         if (page === undefined) return false;
         isCovered &&= page.isCovered;
@@ -129,17 +128,18 @@ export class TreeDescent {
     return isCovered;
   }
 
-  /** @returns one segment of all slots if scanning the whole tree is cheaper; undefined if the request failed */
-  async #differingSegments(tree: TreeId): Promise<readonly Segment[] | undefined> {
-    // Only a tree with several segments has an index of its keys by slot. A smaller one has no leaves to compare.
+  /** @returns `ALL_SLOTS` if scanning the whole tree is cheaper; undefined if the request failed */
+  async #differingSlotRanges(tree: TreeId): Promise<readonly SlotRange[] | undefined> {
+    // Only a tree with several leaves has an index of its keys by slot. A smaller one has no leaves to compare.
     if (!this.#localTree(tree).isIndexed) return [ALL_SLOTS];
     const theirs = (await this.#request({ kind: "leaves", ...tree }))?.tree;
     if (theirs === undefined) return undefined;
-    const segments = theirs.differences(this.#localTree(tree));
-    // Listing by segment costs a request each, and an index lookup for every key in them. A scan reads all keys once.
-    const share = segments.reduce((sum, { first, end }) => sum + end - first, 0) / SLOT_COUNT;
-    const cost = REQUEST_COST * segments.length + LOOKUP_COST * share * theirs.keys;
-    return cost > theirs.keys ? [ALL_SLOTS] : segments;
+    const slotRanges = theirs.differences(this.#localTree(tree));
+    // Listing by slot range costs a request each, and an index lookup for every key in them. A scan reads all keys
+    // once.
+    const share = slotRanges.reduce((sum, { first, end }) => sum + end - first, 0) / SLOT_COUNT;
+    const cost = REQUEST_COST * slotRanges.length + LOOKUP_COST * share * theirs.keys;
+    return cost > theirs.keys ? [ALL_SLOTS] : slotRanges;
   }
 
   async #comparePage(

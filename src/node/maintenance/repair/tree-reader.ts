@@ -3,7 +3,7 @@ import type { NodeId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import { MerkleTree, SLOT_COUNT } from "../../../core/merkle/merkle-tree.ts";
 import { changedAt } from "../../../core/merkle/record-hash.ts";
-import { recordKeyOfIndex, segmentRange } from "../../../core/merkle/segment-index.ts";
+import { recordKeyOfIndex, indexRangeOfSlots } from "../../../core/merkle/slot-index.ts";
 import type {
   TreeEntry,
   TreeId,
@@ -50,8 +50,7 @@ type Response = ReplicaResponse<TreeResponse>;
  *
  * There is one tree per partition and bucket. Two nodes descend to where they differ in four steps, each a kind of
  * request: the hashes of all `partitions`, the roots of one partition's `buckets`, the `leaves` of one tree, and the
- * `keys` under the leaves that differ. Each key hashes to a slot, and a request for keys names a segment: a range of
- * slots, unrelated to a bucket's `partitionSegments`.
+ * `keys` under the leaves that differ.
  */
 export class TreeReader {
   readonly #modules: TreeReaderModules;
@@ -126,15 +125,15 @@ export class TreeReader {
 
   async #listKeys(request: TreeKeysRequest): Promise<Response> {
     const { log, metrics } = this.#modules.telemetry;
-    const { partition, segment } = request;
+    const { partition, slotRange } = request;
     if (this.#pagesInFlight >= TREE_PAGES_MAX) {
       metrics.refused.with("treePagesMax").add();
       return { kind: "refused", reason: "overloaded" };
     }
     this.#pagesInFlight += 1;
     try {
-      // A range scan finds the keys of an entire tree. Those of a smaller segment are scattered, and need the index.
-      const isAll = segment.end - segment.first === SLOT_COUNT;
+      // A range scan finds the keys of an entire tree. Those of a smaller slot range are scattered, and need the index.
+      const isAll = slotRange.end - slotRange.first === SLOT_COUNT;
       return await (isAll ? this.#scan(request) : this.#lookUpAndVerify(request));
     } catch (error) {
       log.warn({ err: error, partition }, "could not list the keys of a Merkle tree");
@@ -153,23 +152,23 @@ export class TreeReader {
   }
 
   /**
-   * Lists the keys of a segment through the segment index. This also checks the tree: if the page has the entire
-   * segment and no commit has touched it meanwhile, the XOR of its records' hashes must equal the segment's hash.
+   * Lists the keys of a slot range through the slot index. This also checks the tree: if the page has the entire
+   * slot range and no commit has touched it meanwhile, the XOR of its records' hashes must equal the slot range's hash.
    */
   async #lookUpAndVerify(request: TreeKeysRequest): Promise<Response> {
     const { trees } = this.#modules.store;
-    const { partition, bucket, segment, after } = request;
-    const expected = trees.of(partition)?.get(bucket)?.hashOf(segment);
+    const { partition, bucket, slotRange, after } = request;
+    const expected = trees.of(partition)?.get(bucket)?.hashOf(slotRange);
     if (expected === undefined) return UNAVAILABLE;
-    const isInSegment = (update: KeyUpdate): boolean =>
-      update.bucket === bucket && update.slot >= segment.first && update.slot < segment.end;
-    // The observer below sets these two flags if a commit changes the segment, or the trees are discarded, during the
-    // read.
-    let isTouched = trees.inFlight(partition).some(isInSegment);
+    const isInSlotRange = (update: KeyUpdate): boolean =>
+      update.bucket === bucket && update.slot >= slotRange.first && update.slot < slotRange.end;
+    // The observer below sets these two flags if a commit changes the slot range, or the trees are discarded, during
+    // the read.
+    let isTouched = trees.inFlight(partition).some(isInSlotRange);
     let isValid = true;
     const observer = {
       partition,
-      onUpdate: (update: KeyUpdate) => void (isTouched ||= isInSegment(update)),
+      onUpdate: (update: KeyUpdate) => void (isTouched ||= isInSlotRange(update)),
       onInvalidated: () => void (isValid = false),
     };
     const page = await trees.observe(observer, () => this.#lookUp(request));
@@ -183,14 +182,14 @@ export class TreeReader {
     return UNAVAILABLE;
   }
 
-  /** @returns undefined if the segment index is corrupt. */
+  /** @returns undefined if the slot index is corrupt. */
   async #lookUp(
     request: TreeKeysRequest,
   ): Promise<Extract<TreeResponse, { kind: "keys" }> | undefined> {
     const { storage } = this.#modules.store;
-    const { partition, bucket, segment, after } = request;
+    const { partition, bucket, slotRange, after } = request;
     const partitionSegments = this.#modules.clusterConfig().buckets.get(bucket)?.partitionSegments;
-    const range = resumed(segmentRange(partition, { bucket, partitionSegments }, segment), after);
+    const range = resumed(indexRangeOfSlots(partition, { bucket, partitionSegments }, slotRange), after);
     const page = await storage.scanKeys(range, TREE_PAGE.entriesMax);
     if (page.damaged) return undefined;
     const keys = page.keys.flatMap((entry) => recordKeyOfIndex(entry) ?? []);

@@ -331,7 +331,7 @@ export class TombstoneGc extends Worker {
   }
 
   /**
-   * Call this before each segment of a scrub pass. The scrub keeps the first segment's result for the whole pass.
+   * Call this before each time slice of a scrub pass. The scrub keeps the first time slice's result for the whole pass.
    * @returns the timestamp up to which all replicas reject new writes; {@link NO_TIMESTAMP} while that is not known for
    * all of them.
    */

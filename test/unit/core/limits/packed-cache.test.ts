@@ -66,7 +66,7 @@ test("overwrites of one key neither fill the cache nor push out the keys between
   expect(cold.filter((value) => value === undefined)).toHaveLength(0);
 });
 
-test("deleting every entry frees all but the last segment", () => {
+test("deleting every entry frees all but the last chunk", () => {
   const cache = new PackedCache(2 ** 24, BYTES);
   for (let i = 0; i < 2_000; i++) cache.set(`k${i}`, filled(i % 50 === 0 ? 20_000 : 500, i));
   for (let i = 0; i < 2_000; i++) cache.delete(`k${i}`);

@@ -236,7 +236,7 @@ const tree: fc.Arbitrary<PeerRequest> = nodeId
       { kind: "partitions", from },
       { kind: "buckets", partition: 0 },
       { kind: "leaves", ...TREE },
-      { kind: "keys", ...TREE, segment: { first: 16, end: 4_096 }, after: undefined },
+      { kind: "keys", ...TREE, slotRange: { first: 16, end: 4_096 }, after: undefined },
     ),
   )
   .map((it) => ({ kind: "tree", tree: it }));

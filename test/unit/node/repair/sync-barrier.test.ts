@@ -40,7 +40,7 @@ test.each([
     resumes: false,
   },
 ])(
-  "if a peer $peer, the current segment of the scrub counts: $counts, and earlier ones: $resumes",
+  "if a peer $peer, the current time slice of the scrub counts: $counts, and earlier ones: $resumes",
   async ({ after, counts, isFinal, resumes }) => {
     const { store, time } = await ReplicaHarness.open();
     const clock = time.clock();

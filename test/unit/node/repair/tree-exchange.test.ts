@@ -1,5 +1,5 @@
 // In a tree exchange, a replica compares its Merkle trees with a peer's and pulls the records of the
-// segments (groups of keys) whose hashes differ.
+// leaves whose hashes differ.
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";

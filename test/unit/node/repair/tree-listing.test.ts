@@ -1,4 +1,4 @@
-// Each key hashes to one of `SLOT_COUNT` slots. A segment of a Merkle tree is a range of slots.
+// Each key hashes to one of `SLOT_COUNT` slots. A leaf of a Merkle tree covers a range of slots.
 
 import { expect, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -15,11 +15,11 @@ import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, keysOfPartitionZero, ReplicaHarness, writeOf } from "../support.ts";
 
 const CONFIG = firstClusterConfig(parsePeers("n1=h:1"));
-/** Just enough to give the tree 256 segments. */
+/** Just enough to give the tree 256 leaves. */
 const KEYS = keysOfPartitionZero(257);
-const SEGMENT_SLOTS = SLOT_COUNT / 256;
+const LEAF_SLOTS = SLOT_COUNT / 256;
 
-test("listing a Merkle tree segment returns all of its keys, whether it has none, one or several", async () => {
+test("listing a Merkle tree leaf returns all of its keys, whether it has none, one or several", async () => {
   const harness = await ReplicaHarness.open();
   const modules = {
     clock: harness.time.clock(),
@@ -47,9 +47,9 @@ test("listing a Merkle tree segment returns all of its keys, whether it has none
   });
   const slots = KEYS.map((key) => slotOf(storageKeyOf(key)));
   const request = { kind: "keys", partition: 0, bucket: DEFAULT_BUCKET, after: undefined } as const;
-  for (let first = 0; first < SLOT_COUNT; first += SEGMENT_SLOTS) {
-    const end = first + SEGMENT_SLOTS;
-    expect(await reader.respond({ ...request, segment: { first, end } })).toHaveProperty(
+  for (let first = 0; first < SLOT_COUNT; first += LEAF_SLOTS) {
+    const end = first + LEAF_SLOTS;
+    expect(await reader.respond({ ...request, slotRange: { first, end } })).toHaveProperty(
       "value.entries.length",
       slots.filter((slot) => slot >= first && slot < end).length,
     );

@@ -1,8 +1,8 @@
 // Each partition of a bucket has a Merkle tree, updated with every commit. On disk, keys starting with
 // "h" hold the trees and their journal, "i" the key index of large trees, and "r" the records.
 // The third argument of `writeOf` is the timestamp in ms.
-// A key hashes to one of 4,096 slots. A tree's leaves (segments) are ranges of slots; it grows from
-// 1 to 256 to 4,096 segments whenever they average more than 256 keys.
+// A key hashes to one of 4,096 slots. A tree's leaves are ranges of slots; it grows from 1 to 256 to 4,096 leaves
+// whenever they average more than 256 keys.
 
 import { expect, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -74,7 +74,7 @@ test("a record's hash and its position in the Merkle tree match the golden value
 
 test("Merkle trees of different sizes are compared at the coarser resolution", () => {
   const [coarse, fine] = [new MerkleTree(256), new MerkleTree(4_096)];
-  // `update(slot, hash change, added keys)`. A coarse segment covers 16 of the 4,096 slots.
+  // `update(slot, hash change, added keys)`. A coarse leaf covers 16 of the 4,096 slots.
   for (const tree of [coarse, fine]) tree.update(4_095, -7, 1);
   fine.update(17, 5, 1);
   expect(fine.differences(coarse)).toEqual([{ first: 16, end: 32 }]);
@@ -109,7 +109,7 @@ test.for([1, 2, 3])(
       else harness.write(writeOf(key, "v".repeat(at), at));
       await harness.time.advance(1);
     }
-    expect(treeOf(harness)?.segmentCount).toBe(256);
+    expect(treeOf(harness)?.leafCount).toBe(256);
     await harness.time.advance(100);
     expect(await inconsistentTrees(harness.disk)).toEqual([]);
   },
@@ -189,11 +189,11 @@ test("the background check reports and rebuilds only the Merkle tree that does n
   expect([harness.telemetry.count("treeMismatches"), treeOf(harness)?.keys]).toEqual([1, 2]);
 });
 
-test("a Merkle tree that has grown to 4,096 segments matches the stored records after a crash", async () => {
+test("a Merkle tree that has grown to 4,096 leaves matches the stored records after a crash", async () => {
   const harness = await open();
   for (const key of KEYS) harness.write(writeOf(key, "v"));
   await harness.time.advance(2_000);
-  expect(treeOf(harness)?.segmentCount).toBe(256);
+  expect(treeOf(harness)?.leafCount).toBe(256);
   // Only the count triggers growth, and storing that many keys would be slow.
   treeOf(harness)?.update(0, 0, 65_536);
   purge(harness, KEY);
@@ -201,7 +201,7 @@ test("a Merkle tree that has grown to 4,096 segments matches the stored records 
   harness.write(writeOf(OTHER, "changed", 2));
   await harness.settle();
   const tree = treeOf(await open(harness.disk));
-  expect([tree?.segmentCount, tree?.keys]).toEqual([4_096, KEYS.length - 1]);
+  expect([tree?.leafCount, tree?.keys]).toEqual([4_096, KEYS.length - 1]);
   expect(await inconsistentTrees(harness.disk)).toEqual([]);
 });
 

@@ -23,14 +23,14 @@ export interface HashedRecord extends HashedKey {
 }
 
 /**
- * The arguments of {@link scanTrees}. If the caller builds a bucket's segment index from the scanned keys, it names
+ * The arguments of {@link scanTrees}. If the caller builds a bucket's slot index from the scanned keys, it names
  * that bucket in `indexes`, so that concurrent commits maintain the index too.
  */
 interface TreeScan extends Pick<Observer, "indexes" | "partition"> {
   /** The record keys of the partition, or of one bucket in it. */
   readonly range: ScanRange;
   /** The number of leaves in the bucket's new tree. */
-  readonly segmentCountOf: (bucket: BucketName) => number;
+  readonly leafCountOf: (bucket: BucketName) => number;
   /** Awaited after each page, so that the caller can pace the scan or index the keys. */
   readonly onPage: (keys: readonly RecordKey[]) => Promise<void>;
   readonly isEnded: () => boolean;
@@ -56,7 +56,7 @@ export function scanTrees(
   const built = new Map<BucketName, MerkleTree>();
   const treeOf = (bucket: BucketName): MerkleTree => {
     let tree = built.get(bucket);
-    if (tree === undefined) built.set(bucket, (tree = new MerkleTree(scan.segmentCountOf(bucket))));
+    if (tree === undefined) built.set(bucket, (tree = new MerkleTree(scan.leafCountOf(bucket))));
     return tree;
   };
   let cursor = range.after;

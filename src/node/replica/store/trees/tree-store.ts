@@ -2,7 +2,7 @@ import { EMPTY_BYTES } from "../../../../core/encoding/bytes.ts";
 import type { BucketName } from "../../../../core/ids.ts";
 import { slotOf, type MerkleTree } from "../../../../core/merkle/merkle-tree.ts";
 import { NO_HASH, recordHash } from "../../../../core/merkle/record-hash.ts";
-import { indexKey } from "../../../../core/merkle/segment-index.ts";
+import { indexKey } from "../../../../core/merkle/slot-index.ts";
 import {
   bucketOfRecordKey,
   partitionOfRecordKey,
@@ -33,7 +33,7 @@ export interface KeyUpdate extends TreeUpdate {
 /** Lets a task that scans a partition, such as a rebuild of its trees, account for commits during the scan. */
 export interface Observer {
   readonly partition: number;
-  /** The observer is building this bucket's segment index (see {@link TreeStore}), so commits must maintain it. */
+  /** The observer is building this bucket's slot index (see {@link TreeStore}), so commits must maintain it. */
   readonly indexes?: BucketName | undefined;
   readonly onUpdate: (update: KeyUpdate) => void;
   /** Records have changed in an unknown way. */
@@ -48,8 +48,7 @@ const NO_TREES: Trees = new Map();
  * journal entry to the batch (`tree-journal.ts`), so that trees and records agree after a crash. Memory is ahead of the
  * disk by the batch in progress.
  *
- * A hash of each key gives its slot in the tree, and each leaf covers a range of slots, a segment. A large tree has
- * several segments, and a segment index on disk that lists the keys of each.
+ * A tree with several leaves has a slot index on disk, which lists the keys of each leaf.
  *
  * If a change is unknown, as when a corrupt record is replaced, the partition's trees become stale, and are withheld
  * until `TreeBuilder` has rebuilt them. See docs/design/003-anti-entropy.md.
@@ -90,7 +89,7 @@ export class TreeStore {
     return [...this.#forest.partitions.values()].some(({ isStale }) => isStale);
   }
 
-  /** The partitions whose trees must be rebuilt, because one is stale or has too many keys for its segments. */
+  /** The partitions whose trees must be rebuilt, because one is stale or has too many keys for its leaves. */
   get partitionsToRebuild(): readonly number[] {
     return [...this.#forest.partitions]
       .filter(([, it]) => it.isStale || [...it.trees.values()].some((tree) => tree.isOverfull))
@@ -172,7 +171,7 @@ export class TreeStore {
     this.#staged = [];
   }
 
-  /** Updates the tree, notifies the observers, and appends any change of the segment index to `writes`. */
+  /** Updates the tree, notifies the observers, and appends any change of the slot index to `writes`. */
   #apply(update: KeyUpdate, writes: StorageWrite[]): void {
     const { key, partition, bucket, slot, addedKeys } = update;
     const tree = this.#forest.of(partition).update(update);

@@ -7,11 +7,10 @@ import {
   type RecordKey,
   type PlacedBucket,
 } from "../record-key.ts";
-import type { Segment } from "./merkle-tree.ts";
+import type { SlotRange } from "./merkle-tree.ts";
 
-// The storage keys of the segment index. A Merkle tree hashes each key to a slot, and a leaf covers a range of slots,
-// its segment. Records are stored in key order, so finding the keys under a leaf that differs would need a full scan.
-// The index lists the same keys in slot order.
+// The storage keys of the slot index. Records are stored in key order, so finding the keys under a leaf that differs
+// would need a full scan. The index lists the same keys in slot order.
 
 const KIND_INDEX = 0x69;
 const SLOT_BYTES = 2;
@@ -23,11 +22,9 @@ interface Range {
 }
 
 /**
- * A key's entry in the segment index. It has no value, so only creating or removing a key changes the index:
+ * A key's entry in the slot index. It has no value, so only creating or removing a key changes the index:
  *
  *     'i' | partition, 2 | bucket | partitionSegments, or 0x00 | slot, 2 | key
- *
- * `partitionSegments` is a bucket property that every record key contains. It is unrelated to a tree's segments.
  */
 export function indexKey(key: RecordKey, slot: number): Uint8Array {
   const slotAt = bucketNameEnd(key) + 1;
@@ -55,10 +52,10 @@ export function indexRange({ after, before }: Range): Range {
   return { after: inIndex(after), before: inIndex(before) };
 }
 
-export function segmentRange(partition: number, bucket: PlacedBucket, segment: Segment): Range {
+export function indexRangeOfSlots(partition: number, bucket: PlacedBucket, slotRange: SlotRange): Range {
   const bound = (slot: number): Uint8Array =>
     inIndex(recordKeyIn(partition, bucket, Uint8Array.of(slot >> 8, slot & 0xff)));
-  return { after: bound(segment.first), before: bound(segment.end) };
+  return { after: bound(slotRange.first), before: bound(slotRange.end) };
 }
 
 function inIndex(bound: Uint8Array): Uint8Array {
