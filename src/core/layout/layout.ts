@@ -118,12 +118,11 @@ export class Layout {
   }
 
   /**
-   * The member that orders changes to the cluster configuration; unrelated to a key's sequencer. It is the lowest id
-   * among those that are members both before and after any rebalance, so that no member decides on its own joining or
-   * leaving. Once the members decide changes by majority, another member takes over while this one is down
-   * (`ConfigChanges.drivesAutomaticChanges`).
+   * The member that orders changes to the cluster configuration. It is the lowest id among those that are members both
+   * before and after any rebalance, so that no member decides on its own joining or leaving. Once the members decide
+   * changes by majority, another member takes over while this one is down (`ConfigChanges.drivesAutomaticChanges`).
    */
-  get sequencer(): NodeId {
+  get configLeader(): NodeId {
     const to = this.transfer?.to ?? this.fullMembers;
     const staying = this.fullMembers.find(({ id }) => to.some((member) => member.id === id));
     assert(staying !== undefined, "at least one member stays through a rebalance");

@@ -56,10 +56,10 @@ interface ConfigChangesModules {
  * first finalises it, which means that it commits to the formats of its release. For that change, and in a cluster that
  * was last finalised before release 0.3.0, this class runs a simpler protocol that needs every member.
  *
- * One member, the sequencer (unrelated to a key's sequencer), orders all changes. It reads the configuration of every
- * other member, applies the change to the newest, and succeeds when all have stored the result. An acknowledged version
- * is thus on every member, so the next change sees it even if some have lost their disks, and never reuses its number.
- * Only full members must respond. One that is joining or has just left is notified, but need not respond.
+ * One member, the configuration leader, orders all changes. It reads the configuration of every other member, applies
+ * the change to the newest, and succeeds when all have stored the result. An acknowledged version is thus on every
+ * member, so the next change sees it even if some have lost their disks, and never reuses its number. Only full members
+ * must respond. One that is joining or has just left is notified, but need not respond.
  */
 export class ConfigChanges {
   /** Rejects a change for a reason outside the configuration. `Mirroring` sets this, because it is created later. */
@@ -106,8 +106,9 @@ export class ConfigChanges {
 
   async #attempt(change: ConfigChange, timeoutMs: number): Promise<ClusterConfig> {
     const { client, clock, configManager, self } = this.#modules;
-    const proposer = configManager.current.voters === undefined ? this.#layoutSequencer : self;
-    // `#apply` checks a finalisation too, but a sequencer that runs an earlier release does not know what one is.
+    const proposer = configManager.current.voters === undefined ? this.#configLeader : self;
+    // `#apply` checks a finalisation too, but a configuration leader that runs an earlier release does not know what
+    // one is.
     this.#checkMemberReleases(change, "upgrade-incomplete");
     const limitMs = Math.min(timeoutMs, CHANGE_MS_MAX);
     const deadline = clock.now() + limitMs;
@@ -139,20 +140,20 @@ export class ConfigChanges {
 
   /**
    * Whether this member proposes the changes that no operator requests, such as the next stage of a rebalance. Without
-   * voters, that is the sequencer. With voters, there is no sequencer despite the name: the next member takes over
-   * while the first is down, and it is harmless if two propose at once.
+   * voters, that is the configuration leader. With voters, the next member takes over while the first is down, and it
+   * is harmless if two propose at once.
    */
   get drivesAutomaticChanges(): boolean {
     const { configManager, isResponding, self } = this.#modules;
     const { layout, voters } = configManager.current;
-    if (voters === undefined) return this.#layoutSequencer === self;
+    if (voters === undefined) return this.#configLeader === self;
     // The first responsive member that the current rebalance, if any, does not remove.
     const to = layout.transfer?.to ?? layout.fullMembers;
     const staying = layout.fullMembers.filter(({ id }) => to.some((member) => member.id === id));
     return staying.find(({ id }) => id === self || isResponding(id))?.id === self;
   }
 
-  /** Queues the change behind earlier ones. Without majority voting, only the sequencer may call this. */
+  /** Queues the change behind earlier ones. Without majority voting, only the configuration leader may call this. */
   enqueue(change: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
     if (this.#queuedCount >= QUEUED_CHANGES_MAX) {
       const detail = `${this.#queuedCount} configuration changes are already queued; retry later`;
@@ -176,9 +177,9 @@ export class ConfigChanges {
       return this.#applyByMajority(requested, deadline);
     // The rest is the protocol for a cluster without voters: read from all members, then write to all.
     const change = this.#withVoters(requested);
-    // The previous change may have made another member the sequencer.
+    // The previous change may have made another member the configuration leader.
     if (!this.drivesAutomaticChanges) {
-      const detail = `${this.#layoutSequencer} now orders configuration changes, not ${this.#modules.self}; retry the change`;
+      const detail = `${this.#configLeader} now orders configuration changes, not ${this.#modules.self}; retry the change`;
       throw new KvError("members-missing", detail);
     }
     // With `toTake`, a member that has no disk space for the result refuses now, before any member has stored it.
@@ -188,8 +189,8 @@ export class ConfigChanges {
     for (const response of responses.values())
       if (response.kind === "ok") known.push(response.value);
     const newest = known.reduce((a, b) => (isNewer(b, a) ? b : a));
-    // This node lost its disk or was down. A later layout may have other members and another sequencer, and voters need
-    // the other protocol, so the change starts again. Any other newer version can simply be built on.
+    // This node lost its disk or was down. A later layout may have other members and another configuration leader, and
+    // voters need the other protocol, so the change starts again. Any other newer version can simply be built on.
     const hasLaterLayout = newest.layout.epoch.number > configManager.current.layout.epoch.number;
     if (hasLaterLayout || newest.voters !== undefined) {
       await this.#adopt(newest, "members-missing");
@@ -288,8 +289,8 @@ export class ConfigChanges {
     );
   }
 
-  get #layoutSequencer(): NodeId {
-    return this.#modules.configManager.current.layout.sequencer;
+  get #configLeader(): NodeId {
+    return this.#modules.configManager.current.layout.configLeader;
   }
 }
 

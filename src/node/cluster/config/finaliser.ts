@@ -67,7 +67,7 @@ export class Finaliser extends Worker {
     // This node's configuration may be out of date.
     if (isBehind) return undefined;
     const memberReleases = releases();
-    // Only the member that sequences configuration changes proposes this one.
+    // Only the member that drives automatic changes proposes this one.
     if (!changes.drivesAutomaticChanges) return undefined;
     // Every member must be connected and run `FORMAT_RELEASE`, this build's release without its patch number, or a
     // later one. No rebalance may be in progress.

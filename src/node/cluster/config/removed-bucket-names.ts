@@ -30,8 +30,8 @@ interface RemovedBucketNamesModules extends PurgeQueryModules {
 }
 
 /**
- * Makes the names of removed buckets available again. The member that sequences configuration changes polls the
- * `BucketPurger` of every member, and releases a name when all have deleted its records.
+ * Makes the names of removed buckets available again. The member that drives automatic changes polls the `BucketPurger`
+ * of every member, and releases a name when all have deleted its records.
  *
  * Releasing the name sooner would be safe, but slow: a member with records left would have to purge them before it
  * could adopt a configuration with the new bucket, and would serve nothing meanwhile.

@@ -30,9 +30,9 @@ interface VoterEnrolmentModules extends BaseModules {
  * data directory, because a new directory has forgotten the member's Paxos promises.
  *
  * Each member enrols itself (`introduce`) after it has joined, and again whenever it has a new data directory. The
- * sequencer, the one member that drives automatic changes, does the rest. It records that all members know the first
- * voters (`settle`), removes the votes of leaving members (`retire`), and records members' new addresses. Each run
- * proposes at most one change. The worker is woken when one may be due.
+ * member that drives automatic changes does the rest. It records that all members know the first voters (`settle`),
+ * removes the votes of leaving members (`retire`), and records members' new addresses. Each run proposes at most one
+ * change. The worker is woken when one may be due.
  */
 export class VoterEnrolment extends Worker {
   readonly #modules: VoterEnrolmentModules;

@@ -66,9 +66,9 @@ describe.each([
 });
 
 test("a joining or leaving member is not chosen to order configuration changes", () => {
-  // The sequencer is the lowest id that neither joins nor leaves. n1 joins, leaves, then stays.
+  // The configuration leader is the lowest id that neither joins nor leaves. n1 joins, leaves, then stays.
   const [first, ...others] = members(3);
-  expect(layoutOf(others, members(3)).sequencer).toBe("n2");
-  expect(layoutOf(members(3), others).sequencer).toBe("n2");
-  expect(layoutOf(members(3)).sequencer).toBe(first?.id);
+  expect(layoutOf(others, members(3)).configLeader).toBe("n2");
+  expect(layoutOf(members(3), others).configLeader).toBe("n2");
+  expect(layoutOf(members(3)).configLeader).toBe(first?.id);
 });

@@ -394,7 +394,7 @@ describe("a cluster configuration on disk", () => {
 test("configuration changes never conflict or get lost after acknowledgement under random crashes, wipes and network partitions", async () => {
   const step = fc.record({
     via: fc.nat(2),
-    // Biased towards n1, which sequences changes.
+    // Biased towards n1, the configuration leader.
     victimIndex: fc.constantFrom(0, 0, 1, 2),
     w: fc.integer({ min: 1, max: 3 }),
     how: fc.constantFrom("kill", "wipe", "cut"),

@@ -1,5 +1,5 @@
 // `Transfers` advances a rebalance from "planned" to "moving" to complete, once the members involved
-// are ready. Normally one member, the configuration sequencer, does this.
+// are ready. Normally one member, the configuration leader, does this.
 
 import { describe, expect, test } from "vitest";
 import { parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
@@ -34,15 +34,15 @@ class ClusterView {
   readonly busy = new Set<NodeId>();
   // Whether every node has stopped using the previous configuration.
   isInEffect = true;
-  isSequencer = true;
+  isConfigLeader = true;
   readonly stage: Stage;
   readonly transfers: Transfers;
 
   constructor() {
-    const [currentConfig, checkInEffect, isSequencer] = [
+    const [currentConfig, checkInEffect, isConfigLeader] = [
       () => this.clusterConfig,
       () => this.isInEffect,
-      () => this.isSequencer,
+      () => this.isConfigLeader,
     ];
     const configManager = {
       get current() {
@@ -64,7 +64,7 @@ class ClusterView {
       changes: {
         enqueue: (change) => Promise.resolve(this.change(change)),
         get drivesAutomaticChanges() {
-          return isSequencer();
+          return isConfigLeader();
         },
       },
       configManager,
@@ -155,7 +155,7 @@ test("a rebalance does not start moving data while a node may still be using the
 test("another member advances a rebalance within 20 s if the member in charge does not", async () => {
   const view = new ClusterView();
   // n1 is not in charge, so it takes over only after 15 s.
-  view.isSequencer = false;
+  view.isConfigLeader = false;
   view.change(additionOf({ id: N4 }));
   await view.time.advance(10_000);
   expect(view.stageName).toBe("planned");

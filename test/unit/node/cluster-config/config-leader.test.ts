@@ -1,4 +1,4 @@
-// Before majority voting is enabled, the member with the lowest id (the sequencer) runs all
+// Before majority voting is enabled, the member with the lowest id (the configuration leader) runs all
 // configuration changes. After losing its disk, it must first find the newest configuration.
 
 import { expect, test } from "vitest";
