@@ -10,7 +10,7 @@ export type Zone = string & { readonly __brand: "Zone" };
 export type BucketName = string & { readonly __brand: "BucketName" };
 /**
  * The identity under which a node creates versions, as 24 hex digits: its data directory's random 64-bit id, and a
- * 32-bit start epoch that tells the directory's successive actors apart.
+ * 32-bit generation that tells the directory's successive actors apart.
  */
 export type ActorId = string & { readonly __brand: "ActorId" };
 /** The idempotency key of one logical write, the same on every attempt. */

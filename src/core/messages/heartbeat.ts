@@ -13,7 +13,7 @@ import { isNodeId, type NodeId } from "../ids.ts";
 export interface DirectoryState {
   /** 16 random hex digits, generated when the directory is created. */
   readonly directoryId: string;
-  /** Increases with every start of the node. It is unrelated to the layout's epoch. */
+  /** The node's incarnation, which increases with every start. The field's name is stored and sent as JSON. */
   readonly startEpoch: number;
   /** Batches that the directory has committed and synced. */
   readonly position: number;
@@ -21,9 +21,7 @@ export interface DirectoryState {
 
 /** The most advanced directory state that a node has reported, as a peer remembers it. */
 export interface RememberedDirectory extends DirectoryState {
-  /**
-   * The ids of the directories that this one has replaced, newest last. A peer that still knows one is out of date.
-   */
+  /** The ids of the directories that this one has replaced, newest last. A peer that still knows one is out of date. */
   readonly succeeded?: readonly string[] | undefined;
   /** Its last start had `--accept-data-loss`. Sent only to a node that has the feature `single-consent`. */
   readonly hadConsent?: boolean | undefined;
@@ -41,9 +39,7 @@ export interface Heartbeat {
  * writes up to it are stopped (`fence`), the replicas are compared (`compared`), and it becomes a watermark (`local`).
  */
 export interface WatermarkState {
-  /**
-   * The write fence: the node rejects client writes up to this timestamp. While it is out of sync, it reports none.
-   */
+  /** The write fence: the node rejects client writes up to this timestamp. While it is out of sync, it reports none. */
   readonly fence: HlcTimestamp;
   /**
    * The scrub (the full comparison of replicas) found all replicas equal up to this timestamp, in the partitions of

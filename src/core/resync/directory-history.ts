@@ -5,15 +5,15 @@ import {
 } from "../messages/heartbeat.ts";
 
 // The rules by which a node's peers detect that its data directory has lost data. A directory's state has three parts:
-// a random id, a start epoch that grows with every start, and a commit position that counts the batches synced to disk.
-// Each peer keeps the most advanced state that the node has reported, the node's directory history (`updatedHistory`),
-// and sends it back in heartbeats. The node compares that with its directory (`contradicts`).
+// a random id, an incarnation that grows with every start, and a commit position that counts the batches synced to
+// disk. Each peer keeps the most advanced state that the node has reported, the node's directory history
+// (`updatedHistory`), and sends it back in heartbeats. The node compares that with its directory (`contradicts`).
 //
 // What must hold: a directory that lacks something that a peer has seen is contradicted, however much it has committed
-// since. Comparing current positions is not enough. Say n1 reaches position 900 in epoch 7, and is restored from a copy
-// taken at position 500. It starts in epoch 12, and commits up to position 950 before n2 returns and reports (7, 900).
-// 950 is above 900, yet 400 batches are gone. So a directory lists the position at which each of its runs ended. Here
-// epoch 7 ended at 500, which reveals the loss, and n1 resyncs.
+// since. Comparing current positions is not enough. Say n1 reaches position 900 in incarnation 7, and is restored from
+// a copy taken at position 500. It starts in incarnation 12, and commits up to position 950 before n2 returns and
+// reports (7, 900). 950 is above 900, yet 400 batches are gone. So a directory lists the position at which each of its
+// runs ended. Here incarnation 7 ended at 500, which reveals the loss, and n1 resyncs.
 
 /** A position that no data directory reaches, so the directory is contradicted whenever it returns. */
 const SUPERSEDED = Number.MAX_SAFE_INTEGER;
@@ -77,6 +77,7 @@ export function withId(ids: readonly string[], id: string): readonly string[] {
 
 /** A data directory's position at the end of one of its runs. */
 export interface EndedRun {
+  /** The run's incarnation, under its stored name. */
   readonly epoch: number;
   readonly position: number;
 }
@@ -106,6 +107,6 @@ export function contradicts(
   // Runs this old are no longer recorded, so compare with the oldest that is.
   if (oldest !== undefined && startEpoch < oldest.epoch) return position > oldest.position;
   const run = local.runs.find(({ epoch }) => epoch === startEpoch);
-  // An unlisted epoch is a run that this copy of the directory never had.
+  // An unlisted incarnation is a run that this copy of the directory never had.
   return run === undefined || position > run.position;
 }

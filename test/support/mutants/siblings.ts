@@ -5,8 +5,8 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   "actor-not-renewed": {
     breaks: "a node that may have lost versions that it created keeps its actor id",
     file: "src/node/replica/store/directory",
-    find: "before.clean ? actorEpochOf(before) : startEpoch",
-    replace: "actorEpochOf(before)",
+    find: "before.clean ? actorGenerationOf(before) : incarnation",
+    replace: "actorGenerationOf(before)",
     also: [
       {
         file: "src/coordinator/siblings/siblings-sequencer",
@@ -125,8 +125,8 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     also: [
       {
         file: "src/node/replica/store/directory",
-        find: "before.clean ? actorEpochOf(before) : startEpoch",
-        replace: "actorEpochOf(before)",
+        find: "before.clean ? actorGenerationOf(before) : incarnation",
+        replace: "actorGenerationOf(before)",
       },
       {
         file: "src/coordinator/siblings/siblings-sequencer",

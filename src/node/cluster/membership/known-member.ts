@@ -222,7 +222,7 @@ export class KnownMember {
   }
 }
 
-/** Whether both states are from the same process: `startEpoch` rises with every start. */
+/** Whether both states are from the same process. */
 function isSameRun(before: DirectoryState, now: DirectoryState): boolean {
   return before.directoryId === now.directoryId && before.startEpoch === now.startEpoch;
 }

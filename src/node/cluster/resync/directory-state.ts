@@ -3,7 +3,7 @@ import type { RememberedDirectory } from "../../../core/messages/heartbeat.ts";
 const DIRECTORY_ID = /^[0-9a-f]{16}$/;
 
 /**
- * Validates the stored state of a data directory: its id, start epoch, commit position and the ids that it replaced.
+ * Validates the stored state of a data directory: its id, incarnation, commit position and the ids that it replaced.
  */
 export function isDirectoryState(value: unknown): value is RememberedDirectory {
   if (typeof value !== "object" || value === null) return false;

@@ -12,7 +12,7 @@ import type { Storage, StorageWrite } from "../../../ports/storage.ts";
 import { isDirectoryState } from "./directory-state.ts";
 import { metaKey, encodeMeta, decodeMeta } from "../../replica/store/meta.ts";
 
-/** How often a peer's advancing commit position is stored. A new directory id or start epoch is stored immediately. */
+/** How often a peer's advancing commit position is stored. A new directory id or incarnation is stored immediately. */
 const PERSIST_EVERY_MS = 5_000;
 
 export interface PeerDirectoriesModules extends BaseModules {
@@ -30,11 +30,10 @@ interface KnownPeer {
 
 /**
  * Keeps the directory history of each peer across restarts: the most advanced state that the peer has ever reported for
- * its data directory. The state is the directory's random id, its start epoch (which increases with every start) and
- * its commit position (the number of batches synced to disk). This node sends it back in every heartbeat, which is how
- * the peer learns that its disk was wiped or rolled back (`Resync`).
+ * its data directory. This node sends it back in every heartbeat, which is how the peer learns that its disk was wiped
+ * or rolled back (`Resync`).
  *
- * What must hold: a directory id or start epoch is reported back only once it is on this node's disk. A peer with a new
+ * What must hold: a directory id or incarnation is reported back only once it is on this node's disk. A peer with a new
  * directory takes the reports as a guarantee that its loss would be noticed, and begins to serve. Say n2 and n3
  * confirmed n1's first directory from memory, and then restarted while n1 lost its disk. They would know of no earlier
  * directory, and would confirm the empty one too. n1 would then serve reads without the writes that it had
@@ -102,7 +101,7 @@ export class PeerDirectories {
   }
 
   /**
-   * Stores the peer's history now, if its heartbeats have reported this directory id and start epoch with at least
+   * Stores the peer's history now, if its heartbeats have reported this directory id and incarnation with at least
    * this position.
    * @returns whether the history on disk covers the state
    */

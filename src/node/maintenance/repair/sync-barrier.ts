@@ -137,7 +137,6 @@ export class SyncBarrier {
   }
 }
 
-/** Identifies a run: `startEpoch` changes with each start of the member's process. */
 function runIdOf({ directoryId, startEpoch }: DirectoryState): string {
   return `${directoryId}.${startEpoch}`;
 }

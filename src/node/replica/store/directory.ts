@@ -25,10 +25,10 @@ const FORMAT = 1;
 const FINAL_FORMAT = 2;
 const DIRECTORY_ID_BYTES = 8;
 /**
- * Epochs increase by a random step of up to this much. A data directory that was rolled back restarts from the same
- * state as its lost run, and must not reuse that run's epochs.
+ * Incarnations and actor generations increase by a random step of up to this much. A data directory that was rolled
+ * back restarts from the same state as its lost run, and must not reuse that run's numbers.
  */
-const EPOCH_STEP_MAX = 4_096;
+const COUNTER_STEP_MAX = 4_096;
 /** How many past runs are remembered. Rollback detection is less precise for a peer that was down for more of them. */
 const RUNS_MAX = 64;
 const IDENTITY_KEY = metaKey("identity");
@@ -44,9 +44,9 @@ interface Identity {
   readonly nodeId: string;
   /** 16 random hex digits, generated when the data directory is created. */
   readonly directoryId: string;
-  /** Increases with every start. */
+  /** The node's incarnation, which increases with every start. */
   readonly startEpoch: number;
-  /** Part of the actor id. Absent if an earlier release wrote the entry; it then equals the start epoch. */
+  /** The actor's generation. Absent if an earlier release wrote the entry; it then equals the incarnation. */
   readonly actorEpoch?: number;
   /** The previous runs, oldest first. A run lasts from a start of the node to its shutdown or crash. */
   readonly runs?: readonly EndedRun[];
@@ -93,12 +93,11 @@ interface DirectoryModules {
  * It refuses a directory that belongs to another node or cluster, or whose keys were placed for other members. Reads
  * would otherwise look for acknowledged writes on nodes that never had them.
  *
- * It describes how far the directory has got (`state`): a random id, an epoch that grows with every start, and the
- * commit position, which counts synced batches. Peers remember these, and so detect a wiped or restored disk
- * (`Resync`).
+ * It describes how far the directory has got (`state`): a random id, the incarnation, and the commit position, which
+ * counts synced batches. Peers remember these, and so detect a wiped or restored disk (`Resync`).
  *
- * It provides the actor id, (directory id, actor epoch), with which this node marks the versions that it creates. What
- * must hold: an actor is used only while every `siblings` version that it created is on this disk, because having
+ * It provides the actor id, (directory id, actor generation), with which this node marks the versions that it creates.
+ * What must hold: an actor is used only while every `siblings` version that it created is on this disk, because having
  * seen an actor's version means having seen all its earlier ones. Say n1 sends version A to n2, and crashes before its
  * own disk has A. If n1 kept its actor, its next version B of that key would imply A, and the merge on n2 would discard
  * A although nobody had superseded it. So the actor changes at every start that does not follow a clean shutdown, after
@@ -138,7 +137,7 @@ export class Directory {
   }
 
   /**
-   * Checks the stored identity, or creates one, and stores the epoch of this run with fsync.
+   * Checks the stored identity, or creates one, and stores the incarnation of this run with fsync.
    *
    * @throws KvError `directory-refused`, before anything is written
    */
@@ -174,7 +173,7 @@ export class Directory {
       clusterId,
       nodeId,
       directoryId: before?.directoryId ?? hex(rng.bytes(DIRECTORY_ID_BYTES)),
-      ...(before === undefined ? FIRST_EPOCHS : epochsAfter(before, position, rng)),
+      ...(before === undefined ? FIRST_COUNTERS : countersAfter(before, position, rng)),
       clean: false,
       placement,
       claims: before?.claims,
@@ -252,9 +251,7 @@ export class Directory {
     return this.#identity.runs ?? [];
   }
 
-  /**
-   * The write of the next commit position. It goes into every synced batch whose loss peers must be able to detect.
-   */
+  /** The write of the next commit position. It goes into every synced batch whose loss peers must be able to detect. */
   positionWrite(): { readonly key: Uint8Array; readonly value: Uint8Array } {
     return { key: POSITION_KEY, value: encodeMeta(POSITION_KEY, this.#position + 1) };
   }
@@ -271,14 +268,14 @@ export class Directory {
    */
   async renewActor(store: WriteDurably = this.#writeDirectly): Promise<void> {
     const { rng } = this.#modules;
-    await this.#update((current) => ({ ...current, actorEpoch: nextEpoch(current, rng) }), {
+    await this.#update((current) => ({ ...current, actorEpoch: nextCounter(current, rng) }), {
       store,
     });
   }
 
   /**
-   * Gives the data directory a new id, because it is missing acknowledged writes and it is unknown which epochs it has
-   * used. `entries` are stored atomically with the new identity.
+   * Gives the data directory a new id, because it is missing acknowledged writes and it is unknown which incarnations
+   * it has used. `entries` are stored atomically with the new identity.
    *
    * @param store as for {@link renewActor}
    * @param claims whether the new id takes over the lost one's vote; see {@link Directory.claims}
@@ -290,7 +287,7 @@ export class Directory {
   ): Promise<void> {
     this.#isAwaitingNewId = true;
     const directoryId = hex(this.#modules.rng.bytes(DIRECTORY_ID_BYTES));
-    const newId = { directoryId, ...FIRST_EPOCHS, claims };
+    const newId = { directoryId, ...FIRST_COUNTERS, claims };
     await this.#update((current) => ({ ...current, ...newId }), { entries, store });
     this.#isAwaitingNewId = false;
   }
@@ -376,16 +373,16 @@ function startOf(found: Identity | undefined, startsEmpty: boolean): Start {
   return startsEmpty ? "reinitialised" : "continued";
 }
 
-type Epochs = Pick<Identity, "startEpoch" | "actorEpoch" | "runs">;
+type Counters = Pick<Identity, "startEpoch" | "actorEpoch" | "runs">;
 
-const FIRST_EPOCHS: Epochs = { startEpoch: 1, actorEpoch: 1, runs: [] };
+const FIRST_COUNTERS: Counters = { startEpoch: 1, actorEpoch: 1, runs: [] };
 
 /** @param position the commit position at the end of the previous run */
-function epochsAfter(before: Identity, position: number, rng: Rng): Epochs {
-  const startEpoch = nextEpoch(before, rng);
+function countersAfter(before: Identity, position: number, rng: Rng): Counters {
+  const incarnation = nextCounter(before, rng);
   return {
-    startEpoch,
-    actorEpoch: before.clean ? actorEpochOf(before) : startEpoch,
+    startEpoch: incarnation,
+    actorEpoch: before.clean ? actorGenerationOf(before) : incarnation,
     runs: [...(before.runs ?? []), { epoch: before.startEpoch, position }].slice(-RUNS_MAX),
   };
 }
@@ -397,17 +394,17 @@ function sinceOf(found: Identity | undefined, nowMs: number): number {
   return Math.min(found.since ?? nowMs, nowMs);
 }
 
-function nextEpoch(current: Identity, rng: Rng): number {
-  const step = 1 + Math.floor(rng.fraction() * EPOCH_STEP_MAX);
-  return Math.max(current.startEpoch, actorEpochOf(current)) + step;
+function nextCounter(current: Identity, rng: Rng): number {
+  const step = 1 + Math.floor(rng.fraction() * COUNTER_STEP_MAX);
+  return Math.max(current.startEpoch, actorGenerationOf(current)) + step;
 }
 
-/** 24 hex digits: 16 of the directory id, then 8 of the actor epoch. */
+/** 24 hex digits: 16 of the directory id, then 8 of the actor generation. */
 function actorOf(identity: Identity): ActorId {
-  return parseActorId(identity.directoryId + actorEpochOf(identity).toString(16).padStart(8, "0"));
+  return parseActorId(identity.directoryId + actorGenerationOf(identity).toString(16).padStart(8, "0"));
 }
 
-function actorEpochOf({ actorEpoch, startEpoch }: Identity): number {
+function actorGenerationOf({ actorEpoch, startEpoch }: Identity): number {
   return actorEpoch ?? startEpoch;
 }
 

@@ -1,6 +1,6 @@
 // A data directory's identity. Its actor id, which identifies the writer of a version, is the
-// directory id (16 hex digits) followed by an epoch (8 hex digits) that increases after a crash.
-// `renew()` raises that epoch without a restart. Keys that start with "m" hold node metadata.
+// directory id (16 hex digits) followed by a generation (8 hex digits) that increases after a crash.
+// `renew()` raises that generation without a restart. Keys that start with "m" hold node metadata.
 
 import { describe, expect, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -70,7 +70,7 @@ function entryOf(disk: MemoryDisk, name: string): { key: Uint8Array; value: Uint
 const bytesOf = (disk: MemoryDisk): string => JSON.stringify(disk.entries());
 
 describe("a data directory's actor id (the writer's identity in version vectors)", () => {
-  test("starts with a random directory id and epoch 1", async () => {
+  test("starts with a random directory id and generation 1", async () => {
     const [one, other] = [await open(new MemoryDisk()), await open(new MemoryDisk())];
     expect(one.directory.actor).toMatch(/^[0-9a-f]{16}00000001$/);
     expect(other.directory.actor).not.toBe(one.directory.actor);
@@ -89,7 +89,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
     }
   });
 
-  test("never reverts to an earlier epoch after a renewal, however the process ends", async () => {
+  test("never reverts to an earlier generation after a renewal, however the process ends", async () => {
     for (const how of ["close", "kill", "losePower"] as const) {
       const disk = new MemoryDisk();
       const first = await open(disk);
@@ -115,7 +115,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
     expect(one.directory.state.startEpoch).not.toBe(other.directory.state.startEpoch);
   });
 
-  test("is unchanged if its next epoch cannot be stored", async () => {
+  test("is unchanged if its next generation cannot be stored", async () => {
     const disk = new MemoryDisk();
     const { directory } = await open(disk);
     const before = directory.actor;
@@ -133,7 +133,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
   });
 
   test.each(["kill", "losePower"] as const)(
-    "gets a higher epoch after every crash (%s), including one that follows a clean restart",
+    "gets a higher generation after every crash (%s), including one that follows a clean restart",
     async (crash) => {
       const disk = new MemoryDisk();
       const actors: string[] = [];
@@ -210,7 +210,7 @@ describe("the stored upper limit on assigned timestamps (the timestamp lease)", 
 });
 
 describe("the directory state reported to peers", () => {
-  test("consists of the directory id, the start epoch and the number of synced batches", async () => {
+  test("consists of the directory id, the incarnation and the number of synced batches", async () => {
     const disk = new MemoryDisk();
     const run = await open(disk);
     const { directory } = run;
@@ -244,7 +244,7 @@ describe("the directory state reported to peers", () => {
 });
 
 describe("a data directory's identity", () => {
-  test("renew() stores the next actor epoch before using it", async () => {
+  test("renew() stores the next actor generation before using it", async () => {
     const disk = new MemoryDisk();
     const run = await open(disk);
     const { directory } = run;
@@ -254,7 +254,7 @@ describe("a data directory's identity", () => {
     await renewal;
     const renewed = directory.actor;
     expect(renewed > `${id}00000001`).toBe(true);
-    // Only the actor changes: peers still see the same start epoch.
+    // Only the actor changes: peers still see the same incarnation.
     expect(directory.state.startEpoch).toBe(1);
     await run.end("losePower");
     expect((await open(disk)).directory.actor > renewed).toBe(true);
