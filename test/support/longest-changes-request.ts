@@ -31,9 +31,9 @@ export function longestChangesRequest({
     { feed: { bucket, prefix }, clusterConfig, members: ids },
     {
       since: 1,
-      fence: NO_TIMESTAMP,
+      deliveredUpTo: NO_TIMESTAMP,
       members: new Map(ids.map((id) => [id, { directory: "0".repeat(16), number: 1 }])),
-      snapshot: { fence: NO_TIMESTAMP, after: prefix, hasCopy: true },
+      snapshot: { deliveredUpTo: NO_TIMESTAMP, after: prefix, hasCopy: true },
     },
   );
   const query = `prefix=${"%ff".repeat(KEY_BYTES_MAX)}&since=${cursor}&values`;

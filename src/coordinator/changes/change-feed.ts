@@ -70,11 +70,11 @@ interface ChangeFeedModules extends ChangesModules, ReadValuesModules {
  *
  * A rebalance or a lost disk brings a new data directory, for which the cursor has no position. Its log may also lack
  * old changes, because a replica does not log the `lww` records that it copies if they are below the GC watermark. So
- * the cursor has a fence, a timestamp up to which everything has been delivered, and a new log counts only if it has
- * every change above the fence. Suppose that a subscriber stops at fence 100, key k is written at 150, and n4 and n5
- * then replace n1 and n2 at watermark 200. Both copy k without logging it, so a page from their logs would skip k for
- * ever. Instead too few logs count, and the subscriber gets a new snapshot, with tombstones for the keys that it must
- * delete. If some of those may have been garbage-collected, it gets `cursor-too-old`.
+ * the cursor has a timestamp, `deliveredUpTo`, and a new log counts only if it has every change above it. Suppose that
+ * a subscriber stops at 100, key k is written at 150, and n4 and n5 then replace n1 and n2 at watermark 200. Both copy
+ * k without logging it, so a page from their logs would skip k for ever. Instead too few logs count, and the subscriber
+ * gets a new snapshot, with tombstones for the keys that it must delete. If some of those may have been
+ * garbage-collected, it gets `cursor-too-old`.
  *
  * A subscriber "has a copy" (`hasCopy`) if it already holds data from the bucket, so that a snapshot must include
  * tombstones. A `ChangesPlan` holds the parameters for building one page, such as the members and the deadline.
@@ -219,18 +219,18 @@ export class ChangeFeed {
   }
 
   /**
-   * Starts a new snapshot for a subscriber that already has a copy. The cursor keeps its old fence until the snapshot
-   * ends, so that every page checks again that the tombstones above that fence still exist.
+   * Starts a new snapshot for a subscriber that already has a copy. The cursor keeps its old `deliveredUpTo` until the
+   * snapshot ends, so that every page checks again that the tombstones above it still exist.
    */
   async #restartSnapshot(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
-    // During an initial snapshot the cursor has no fence yet, so the snapshot's is used: the subscriber received all of
-    // its keys after that snapshot began, and can only have missed later deletes.
-    const { fence } = cursor.snapshot?.hasCopy === false ? cursor.snapshot : cursor;
-    this.#checkTombstonesKept({ fence }, plan);
+    // During an initial snapshot the cursor has no `deliveredUpTo` yet, so the snapshot's is used: the subscriber
+    // received all of its keys after that snapshot began, and can only have missed later deletes.
+    const { deliveredUpTo } = cursor.snapshot?.hasCopy === false ? cursor.snapshot : cursor;
+    this.#checkTombstonesKept({ deliveredUpTo }, plan);
     const restarted = snapshotCursor(await logEndCursor(plan, this.#modules), { hasCopy: true });
     // Check again, because the GC watermark may have risen during that query.
-    this.#checkTombstonesKept({ fence }, plan);
-    return this.#firstPage({ ...restarted, fence }, plan);
+    this.#checkTombstonesKept({ deliveredUpTo }, plan);
+    return this.#firstPage({ ...restarted, deliveredUpTo }, plan);
   }
 
   async #firstPage(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
@@ -269,19 +269,19 @@ export class ChangeFeed {
   }
 
   /**
-   * A subscriber with a copy must receive every tombstone above its fence, or it would keep a deleted key for ever. A
-   * tombstone is collected only when it is below the GC watermark and older than `deletesKeptSeconds`.
+   * A subscriber with a copy must receive every tombstone above its `deliveredUpTo`, or it would keep a deleted key for
+   * ever. A tombstone is collected only when it is below the GC watermark and older than `deletesKeptSeconds`.
    *
    * @throws KvError `cursor-too-old` if some may have been garbage-collected
    */
   #checkTombstonesKept(
-    { fence }: Pick<ChangeCursor, "fence">,
+    { deliveredUpTo }: Pick<ChangeCursor, "deliveredUpTo">,
     { deletesKeptMs, mirror }: ChangesPlan,
   ): void {
     const { clock, clusterWatermark } = this.#modules;
     const kept = timestampOfMs(clock.wallMs() + GC_MARGIN_MS - deletesKeptMs);
     const collectedUpTo = Math.min(bucketWatermark(mirror, clusterWatermark()), kept);
-    if (fence < collectedUpTo)
+    if (deliveredUpTo < collectedUpTo)
       throw cursorTooOld("tombstones newer than the cursor may have been garbage-collected");
   }
 }

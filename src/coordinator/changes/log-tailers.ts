@@ -49,7 +49,7 @@ export class LogTailers {
       // The bucket was removed or its feed disabled: wake the subscribers so that they get the error.
       if (since === undefined) return subscribers.notify(bucket, undefined);
       const deadline = new Deadline(clock, POLL_INTERVAL_MS);
-      const range = { bucket, prefix: new Uint8Array(), since, fence: NO_TIMESTAMP };
+      const range = { bucket, prefix: new Uint8Array(), since, deliveredUpTo: NO_TIMESTAMP };
       const responses = await queryMembers<LogResponse>(
         {
           nodes: layout.others(replicas.self),

@@ -31,10 +31,9 @@ export async function readLogs(
   plan: ChangesPlan,
   modules: ChangesModules,
 ): Promise<PageAttempt> {
-  // The cursor's `fence` is the timestamp up to which all changes have been delivered. If the page reaches the end of
-  // the logs, the fence advances to the GC watermark, up to which all replicas have every write. The watermark is read
-  // before the logs, so that they include those writes. It is lower for a bucket that may still receive older records
-  // from another cluster (a mirror).
+  // If the page reaches the end of the logs, `deliveredUpTo` advances to the GC watermark, up to which all replicas
+  // have every write. The watermark is read before the logs, so that they include those writes. It is lower for a
+  // bucket that may still receive older records from another cluster (a mirror).
   const watermark = bucketWatermark(plan.mirror, modules.clusterWatermark());
   const responses = await requestLogs(cursor, plan, modules, {
     entriesMax: Math.min(plan.limit, LOG_ENTRIES_MAX),
@@ -79,7 +78,7 @@ export async function readLogs(
     cursor: {
       // The configuration version that enabled the bucket's feed.
       since: plan.since,
-      fence: isCurrent && watermark > cursor.fence ? watermark : cursor.fence,
+      deliveredUpTo: isCurrent && watermark > cursor.deliveredUpTo ? watermark : cursor.deliveredUpTo,
       members: positionsAfter(cursor, responses, consumed),
     },
     isCurrent,
@@ -116,7 +115,7 @@ export function requestLogs(
     readonly isEnough?: ((responses: ReadonlyMap<NodeId, LogResponse>) => boolean) | undefined;
   },
 ): Promise<ReadonlyMap<NodeId, LogResponse>> {
-  const request = { ...feed, since, fence: cursor.fence, ...wanted };
+  const request = { ...feed, since, deliveredUpTo: cursor.deliveredUpTo, ...wanted };
   return queryLogs<LogResponse>(
     {
       isRetried: isLogStarting,

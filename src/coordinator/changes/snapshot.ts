@@ -40,16 +40,15 @@ const ENTRIES_MIN = 16;
 const REQUERIES_MAX = 4;
 /**
  * A long wait for stragglers, because a member that misses a page loses its position. After the snapshot its log is
- * read from the cursor's `fence` instead, which delivers some changes twice.
+ * read from the cursor's `deliveredUpTo` instead, which delivers some changes twice.
  */
 const STRAGGLER_MS = 1_000;
 
 /**
  * A cursor at the end of the members' logs, which yields only future changes.
  *
- * A cursor's `fence` is the timestamp up to which the subscriber needs no more changes. It is not the write fence of
- * tombstone GC. A member without a position starts from it, and the cursor expires once tombstones above it may have
- * been collected. A cursor's `since` is the version of the cluster configuration that enabled the feed.
+ * A member without a position starts from the cursor's `deliveredUpTo`, and the cursor expires once tombstones above it
+ * may have been collected. A cursor's `since` is the version of the cluster configuration that enabled the feed.
  *
  * @throws KvError `read-unavailable`
  */
@@ -62,7 +61,7 @@ export async function logEndCursor(
   // The members lower the `clusterWatermark` of their responses in the same way.
   const ownWatermark = bucketWatermark(plan.mirror, modules.clusterWatermark());
   // Request no entries, only the position at which each member's log ends.
-  const request = { ...feed, since, fence: NO_TIMESTAMP, entriesMax: 0, withMetadata: false };
+  const request = { ...feed, since, deliveredUpTo: NO_TIMESTAMP, entriesMax: 0, withMetadata: false };
   const responses = await queryLogs<LogResponse>(
     {
       isRetried: isLogStarting,
@@ -77,28 +76,28 @@ export async function logEndCursor(
   const uncovered = uncoveredPartitions(replicasOf, coverageOf(responses));
   if (uncovered.length > 0) throw tooFew(uncovered.length);
   const watermarks = [...responses.values()].map(({ clusterWatermark }) => clusterWatermark);
-  const fence = Math.max(ownWatermark, ...watermarks) as HlcTimestamp;
+  const deliveredUpTo = Math.max(ownWatermark, ...watermarks) as HlcTimestamp;
   const members = new Map<NodeId, LogPosition>();
   // Here `through` is an entry number, not a key. It is valid only in the log of that data directory.
   for (const [node, { directory, through }] of responses) {
     if (through !== undefined) members.set(node, { directory, number: through });
   }
-  return { since, fence, members };
+  return { since, deliveredUpTo, members };
 }
 
 /**
  * Turns a {@link logEndCursor} into the cursor of a snapshot's first page.
  *
  * All replicas agree up to the GC watermark, so a complete snapshot has delivered everything up to the watermark at its
- * start. That is kept in `snapshot.fence`, and becomes the cursor's fence after the last page.
+ * start. That is kept in `snapshot.deliveredUpTo`, and becomes the cursor's `deliveredUpTo` after the last page.
  *
  * @param hasCopy the subscriber already has keys of the bucket, so the snapshot must include tombstones
  */
 export function snapshotCursor(
-  { since, fence, members }: ChangeCursor,
+  { since, deliveredUpTo, members }: ChangeCursor,
   { hasCopy }: Pick<SnapshotProgress, "hasCopy">,
 ): ChangeCursor {
-  return { since, fence: NO_TIMESTAMP, members, snapshot: { fence, after: undefined, hasCopy } };
+  return { since, deliveredUpTo: NO_TIMESTAMP, members, snapshot: { deliveredUpTo, after: undefined, hasCopy } };
 }
 
 /** Whether the members in the cursor are still enough for every partition. */
@@ -172,7 +171,7 @@ export async function snapshotPage(
   const page = {
     changes,
     cursor: isLastPage
-      ? { since, fence: snapshot.fence, members }
+      ? { since, deliveredUpTo: snapshot.deliveredUpTo, members }
       : { ...cursor, members, snapshot: { ...snapshot, after } },
     isCurrent: false,
   };

@@ -43,7 +43,7 @@ export async function partitionSnapshotPage(
   modules: ChangesModules & { readonly scan: ScanMember },
 ): Promise<PageAttempt> {
   const { deadline, feed } = plan;
-  const { partition = 0, after, fence } = cursor.snapshot;
+  const { partition = 0, after, deliveredUpTo } = cursor.snapshot;
   const replicas = plan.replicasOf(partition);
   const queried = replicas.list.filter((node) => cursor.members.has(node));
   const start = after && (recordKeyIn(partition, feed, after) as RecordKey);
@@ -82,11 +82,11 @@ export async function partitionSnapshotPage(
   records.push(...(await resolveRecords(versions, plan, modules)));
   // `through` is the last key that all responses cover; undefined at the end of the partition.
   const next = through === undefined ? partition + 1 : partition;
-  // After the last partition, the cursor loses its `snapshot`, so the next page comes from the logs. `fence` is the
-  // timestamp up to which the complete snapshot has delivered every change.
+  // After the last partition, the cursor loses its `snapshot`, so the next page comes from the logs. `deliveredUpTo` is
+  // the timestamp up to which the complete snapshot has delivered every change.
   const nextCursor =
     next === PARTITION_COUNT
-      ? { since: cursor.since, fence, members }
+      ? { since: cursor.since, deliveredUpTo, members }
       : { ...cursor, members, snapshot: { ...cursor.snapshot, partition: next, after: through } };
   // The page carries only the cursor, because a mirror needs whole records, not a feed's `changes`.
   return { queried, unresponsive, page: { changes: [], cursor: nextCursor, isCurrent: false } };

@@ -114,7 +114,7 @@ export class RecordFeed {
     const records: KeyedRecord[] = [];
     return this.#withPlan(bucket, async (plan) => {
       const start = await logEndCursor(plan, this.#modules);
-      const snapshot = { fence: start.fence, hasCopy: true, after };
+      const snapshot = { deliveredUpTo: start.deliveredUpTo, hasCopy: true, after };
       // The clients' snapshot lists the keys. Its hook for values reads the full records instead.
       const addValues: ChangesPlan["addValues"] = async (changes) => {
         const keys = changes.map(({ key }) => recordKey(bucket, key, plan.feed.partitionSegments));

@@ -20,7 +20,7 @@ export interface ChangeCursor {
   /** The version of the cluster configuration that enabled the bucket's change feed. */
   readonly since: number;
   /** All changes up to this timestamp have been delivered. A member that is not in `members` starts from here. */
-  readonly fence: HlcTimestamp;
+  readonly deliveredUpTo: HlcTimestamp;
   /** A position in each member's change log. Every change up to it, or a newer one of its key, has been delivered. */
   readonly members: ReadonlyMap<NodeId, LogPosition>;
   /** Set while a snapshot is in progress. Changes made meanwhile are delivered after it. */
@@ -28,8 +28,8 @@ export interface ChangeCursor {
 }
 
 export interface SnapshotProgress {
-  /** The cursor's fence once the snapshot is complete. */
-  readonly fence: HlcTimestamp;
+  /** The cursor's `deliveredUpTo` once the snapshot is complete. */
+  readonly deliveredUpTo: HlcTimestamp;
   /** All keys up to this one have been delivered. */
   readonly after: Key | undefined;
   /**
@@ -72,8 +72,8 @@ const HAS_COPY = 2;
  * Encodes a cursor for clients. It is bound to bucket and prefix by a checksum, not signed with the cluster secret:
  * subscribers may return days later, after a secret rotation, and a cursor grants no access.
  *
- *     format, 1 | flags, 1 | cluster identity, 8 | since, 8 | fence, 8
- *     during a snapshot: its fence, 8 | bytes that the last key shares with the prefix, 2 | length, 2 | rest of the key
+ *     format, 1 | flags, 1 | cluster identity, 8 | since, 8 | deliveredUpTo, 8
+ *     during a snapshot: its deliveredUpTo, 8 | bytes that the last key shares with the prefix, 2 | length, 2 | rest of the key
  *     of each member: hash of its id, 6 | directory, 8 | log position, 8
  *     CRC-32, 4
  *
@@ -81,7 +81,7 @@ const HAS_COPY = 2;
  * written until the upgrade is finalised, omits the identity and the shared length, and has each member's id as text.
  */
 export function cursorText({ feed, clusterConfig }: CursorScope, cursor: ChangeCursor): string {
-  const { since, fence, members, snapshot } = cursor;
+  const { since, deliveredUpTo, members, snapshot } = cursor;
   // Undefined until all nodes can read a cursor that has an identity.
   const identity = tokenIdentityOf(clusterConfig).issued;
   const hasIdentity = identity !== undefined;
@@ -90,11 +90,11 @@ export function cursorText({ feed, clusterConfig }: CursorScope, cursor: ChangeC
   writer.u8(flagsOf(snapshot));
   if (hasIdentity) writer.hex(identity);
   writer.u64(since);
-  writer.u64(fence);
+  writer.u64(deliveredUpTo);
   if (snapshot !== undefined) {
     const after = snapshot.after ?? new Uint8Array();
     const shared = hasIdentity ? sharedLength(feed.prefix, after) : 0;
-    writer.u64(snapshot.fence);
+    writer.u64(snapshot.deliveredUpTo);
     if (hasIdentity) writer.u16(shared);
     writer.u16(after.length - shared);
     writer.bytes(after.subarray(shared));
@@ -170,7 +170,7 @@ export function directoriesOfCursor(text: string): readonly string[] {
   const hasIdentity = format === FORMAT_WITH_IDENTITY;
   try {
     const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
-    // The format, the flags, the identity, `since` and the fence.
+    // The format, the flags, the identity, `since` and `deliveredUpTo`.
     reader.bytes(HEADER_BYTES + (hasIdentity ? IDENTITY_BYTES : 0) + 8 + 8);
     return [...positionsIn(reader, { hasIdentity }).values()].map(({ directory }) => directory);
   } catch (error) {
@@ -192,13 +192,13 @@ function decode({ feed, clusterConfig, members }: CursorScope, bytes: Uint8Array
   const flags = reader.u8();
   if (hasIdentity) checkIdentity(clusterConfig, reader.hex(IDENTITY_BYTES));
   const since = reader.u64();
-  const fence = timestampIn(reader);
+  const deliveredUpTo = timestampIn(reader);
   let snapshot: SnapshotProgress | undefined;
   if ((flags & IN_SNAPSHOT) !== 0) {
-    const snapshotFence = timestampIn(reader);
+    const snapshotUpTo = timestampIn(reader);
     const sharedBytes = hasIdentity ? reader.u16() : 0;
     const after = keyIn(reader, feed.prefix.subarray(0, sharedBytes));
-    snapshot = { fence: snapshotFence, after, hasCopy: (flags & HAS_COPY) !== 0 };
+    snapshot = { deliveredUpTo: snapshotUpTo, after, hasCopy: (flags & HAS_COPY) !== 0 };
   }
   const positions = positionsIn(reader, { hasIdentity });
   if (!hasIdentity) checkDirectories(clusterConfig, [...positions.values()]);
@@ -207,7 +207,7 @@ function decode({ feed, clusterConfig, members }: CursorScope, bytes: Uint8Array
     const position = positions.get(hasIdentity ? hashOf(id) : id);
     if (position !== undefined) ofMembers.set(id, position);
   }
-  return { since, fence, members: ofMembers, snapshot };
+  return { since, deliveredUpTo, members: ofMembers, snapshot };
 }
 
 function isKnownFormat(format: number | undefined): boolean {

@@ -81,12 +81,12 @@ export function handedOverCursor(
 }
 
 /**
- * A subscriber has all changes up to its cursor's `fence`. One that is still in its initial snapshot began with an
- * empty copy, so it never had the keys that were deleted up to the snapshot's own `fence`.
+ * A subscriber has all changes up to its cursor's `deliveredUpTo`. One that is still in its initial snapshot began with
+ * an empty copy, so it never had the keys that were deleted up to the snapshot's own `deliveredUpTo`.
  */
-function needsDeletesAbove({ fence, snapshot }: ChangeCursor): HlcTimestamp {
+function needsDeletesAbove({ deliveredUpTo, snapshot }: ChangeCursor): HlcTimestamp {
   const isInInitialSnapshot = snapshot !== undefined && !snapshot.hasCopy;
-  return isInInitialSnapshot ? snapshot.fence : fence;
+  return isInInitialSnapshot ? snapshot.deliveredUpTo : deliveredUpTo;
 }
 
 /** A checkpoint's cursor ends with a dot and a partition. */

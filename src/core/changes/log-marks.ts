@@ -10,9 +10,9 @@ const MARKS_MAX = 256;
 
 /**
  * A sparse index from timestamps to positions in a member's change log. A subscriber that has no position in this log
- * knows only that it has everything up to some timestamp, its fence. Entries are in order of arrival, not of timestamp,
- * so each mark stores the highest timestamp so far. With the marks [300, t=50] and [600, t=90], a subscriber with fence
- * 70 starts after entry 300.
+ * knows only that it has everything up to some timestamp. Entries are in order of arrival, not of timestamp, so each
+ * mark stores the highest timestamp so far. With the marks [300, t=50] and [600, t=90], a subscriber that has
+ * everything up to 70 starts after entry 300.
  */
 export class LogMarks {
   #marks: LogMark[];
@@ -41,9 +41,9 @@ export class LogMarks {
     this.#highest = timestamp;
   }
 
-  /** The last marked entry up to which no timestamp is above the fence; undefined if there is none. */
-  lastPositionUpTo(fence: HlcTimestamp): number | undefined {
-    return this.#marks.findLast(([, timestamp]) => timestamp <= fence)?.[0];
+  /** The last marked entry up to which no timestamp is above `deliveredUpTo`; undefined if there is none. */
+  lastPositionUpTo(deliveredUpTo: HlcTimestamp): number | undefined {
+    return this.#marks.findLast(([, timestamp]) => timestamp <= deliveredUpTo)?.[0];
   }
 
   /** An upper bound on the timestamps of the entries up to this one. */

@@ -20,7 +20,7 @@ import {
 //
 // The layouts, with sizes in bytes. Texts (bucket, directory) and other variable fields follow their length.
 //
-//     request   bucket | prefix | since, 8 | fence, 8 | entriesMax, 2 | flags, 1 | [partitionSegments, 1] |
+//     request   bucket | prefix | since, 8 | deliveredUpTo, 8 | entriesMax, 2 | flags, 1 | [partitionSegments, 1] |
 //               position kind, 1 | [directory | number, 8]
 //     response  clock, 8 | clusterWatermark, 8 | directory | page kind, 1 | [through, 8] | bitmap of `counts` | entries
 //     entry     number, 8 | key | metadata kind, 1 | [metadata]
@@ -40,8 +40,10 @@ export interface LogRequest extends PlacedBucket {
   /** Identifies the feed: the configuration version that enabled it. A member whose log has another one refuses. */
   readonly since: number;
   /** The requester has all changes up to this timestamp. Unlike a position, it is valid on every member. */
-  readonly fence: HlcTimestamp;
-  /** `end`: only report where the log ends. If undefined or no longer valid, the member derives it from `fence`. */
+  readonly deliveredUpTo: HlcTimestamp;
+  /**
+   * `end`: only report where the log ends. If undefined or no longer valid, the member derives it from `deliveredUpTo`.
+   */
   readonly position: LogPosition | "end" | undefined;
   /** At most {@link LOG_ENTRIES_MAX} with metadata, and {@link LOG_NAMES_MAX} without. */
   readonly entriesMax: number;
@@ -65,7 +67,7 @@ export interface LogEntry {
 export interface LogResponse {
   /** The member's clock, for checking expiry. */
   readonly clock: HlcTimestamp;
-  /** All replicas have the same writes up to this timestamp. A new subscriber takes its `fence` from it. */
+  /** All replicas have the same writes up to this timestamp. A new subscriber takes its `deliveredUpTo` from it. */
   readonly clusterWatermark: HlcTimestamp;
   readonly directory: string;
   /** The position after these entries; undefined if the log does not reach back to the requested position. */
@@ -74,7 +76,7 @@ export interface LogResponse {
   readonly ended: boolean;
   /**
    * The partitions for which this response counts towards a quorum: the member is in sync, and its log lacks no change
-   * after `fence`. It can lack some if a resync or a rebalance has copied the partition there.
+   * after `deliveredUpTo`. It can lack some if a resync or a rebalance has copied the partition there.
    */
   readonly counts: ReadonlySet<number>;
   /** In the order of their numbers, each key once. */
@@ -99,12 +101,12 @@ const CONTINUES = 0x33;
 const ENDED = 0x55;
 
 export function encodeLogRequest(writer: ByteWriter, request: LogRequest): void {
-  const { bucket, prefix, since, fence, position, entriesMax, withMetadata } = request;
+  const { bucket, prefix, since, deliveredUpTo, position, entriesMax, withMetadata } = request;
   writer.shortText(bucket);
   writer.u16(prefix.length);
   writer.bytes(prefix);
   writer.u64(since);
-  writer.u64(fence);
+  writer.u64(deliveredUpTo);
   writer.u16(entriesMax);
   const { partitionSegments } = request;
   writer.u8(
@@ -124,7 +126,7 @@ export function decodeLogRequest(reader: ByteReader): LogRequest {
   const bucket = reader.shortText();
   const prefix = copyBytes(reader.bytes(reader.u16()));
   const since = reader.u64();
-  const fence = reader.u64() as HlcTimestamp;
+  const deliveredUpTo = reader.u64() as HlcTimestamp;
   const entriesMax = reader.u16();
   const flags = reader.u8();
   const withMetadata = (flags & WITH_METADATA) !== 0;
@@ -146,7 +148,7 @@ export function decodeLogRequest(reader: ByteReader): LogRequest {
     partitionSegments,
     prefix,
     since,
-    fence,
+    deliveredUpTo,
     position,
     entriesMax,
     withMetadata,

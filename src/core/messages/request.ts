@@ -150,8 +150,9 @@ interface Row<Q, R> {
   readonly encode?: (writer: ByteWriter, request: Q) => void;
   readonly response: ResponseCodec<Q, R>;
   /**
-   * The buckets whose records the request reads or writes. With them, `node/cluster/peers/removal-fence.ts` keeps a request for
-   * a removed bucket away from a new one of the same name. `any`: the request does not say which buckets it reaches.
+   * The buckets whose records the request reads or writes. With them, `node/cluster/peers/generation-check.ts` keeps a
+   * request for a removed bucket away from a new one of the same name. `any`: the request does not say which buckets it
+   * reaches.
    */
   readonly buckets: "none" | "any" | ((request: Q) => readonly BucketName[]);
   /**

@@ -30,10 +30,10 @@ type ChangedKeys = Pick<LogResponse, "ended"> & {
  * and a key, so a page lists the keys that changed after the subscriber's position, each with its current record
  * metadata. The coordinator merges the pages of several replicas. See docs/design/009-changes.md.
  *
- * A request also has a `fence`, unrelated to the write fence: the timestamp up to which the subscriber already has
- * every change. It is the cluster GC watermark from when the subscriber was last up to date, because all replicas are
- * identical below that. It matters for a partition that a resync or a rebalance copied here. If its records up to
- * timestamp 200 got no log entry (`changeLog.unloggedUpTo`), this log is complete for it only from a fence of 200.
+ * A request's `deliveredUpTo` is the cluster GC watermark from when the subscriber was last up to date, because all
+ * replicas are identical below that. It matters for a partition that a resync or a rebalance copied here. If its
+ * records up to timestamp 200 got no log entry (`changeLog.unloggedUpTo`), this log is complete for it only once
+ * `deliveredUpTo` has reached 200.
  */
 export class LogReader {
   readonly #modules: ReplicaModules;
@@ -83,8 +83,8 @@ export class LogReader {
     // Computed before reading: a copy that ends during the read may log entries that this page lacks.
     const covered = this.#coveredPartitions(request);
     const begin = this.#startNumber(request, logged);
-    // The reported watermark becomes the subscriber's fence. It is raised to `unloggedUpTo`, which was the other
-    // members' watermark, or `#coveredPartitions` would exclude the copied partitions from the subscriber's next
+    // The reported watermark becomes the subscriber's `deliveredUpTo`. It is raised to `unloggedUpTo`, which was the
+    // other members' watermark, or `#coveredPartitions` would exclude the copied partitions from the subscriber's next
     // request.
     let watermark = changeLog.watermarkOf(request.bucket, clusterWatermark());
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {
@@ -104,16 +104,14 @@ export class LogReader {
     return { ...common, ...page, clock: clockReading() };
   }
 
-  /**
-   * The partitions for which this log has every change that the subscriber lacks.
-   */
-  #coveredPartitions({ bucket, fence, position }: LogRequest): ReadonlySet<number> {
+  /** The partitions for which this log has every change that the subscriber lacks. */
+  #coveredPartitions({ bucket, deliveredUpTo, position }: LogRequest): ReadonlySet<number> {
     const { changeLog, isInSync } = this.#modules;
     const covered = new Set<number>();
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {
       if (!isInSync(partition)) continue;
       // A subscriber that starts at the end gets the existing keys from a snapshot, not from the log.
-      if (position === "end" || changeLog.unloggedUpTo(partition, bucket) <= fence)
+      if (position === "end" || changeLog.unloggedUpTo(partition, bucket) <= deliveredUpTo)
         covered.add(partition);
     }
     return covered;
@@ -122,15 +120,15 @@ export class LogReader {
   /**
    * The entry after which the page starts; undefined if the log does not reach back far enough. A position is valid
    * only in the data directory that issued it. Without one, the start is derived from the subscriber's timestamp,
-   * `fence`.
+   * `deliveredUpTo`.
    */
-  #startNumber({ fence, position }: LogRequest, logged: BucketLog): number | undefined {
+  #startNumber({ deliveredUpTo, position }: LogRequest, logged: BucketLog): number | undefined {
     const { changeLog, directory } = this.#modules;
     if (position === "end") return changeLog.endOf(logged);
     const isKnown =
       position?.directory === directory.state.directoryId &&
       changeLog.canResumeFrom(logged, position.number);
-    return isKnown ? position.number : changeLog.resumeAfter(logged, fence);
+    return isKnown ? position.number : changeLog.resumeAfter(logged, deliveredUpTo);
   }
 
   /**

@@ -8,9 +8,9 @@ export const CLUSTER_CONFIG: Readonly<Record<string, Mutant>> = {
     find: "if (votes.granted >= votes.needed)",
     replace: "if (votes.granted >= 1)",
   },
-  "removal-fence-off": {
+  "generation-check-off": {
     breaks: "a replica takes a request for a removed bucket as one for the new bucket of that name",
-    file: "src/node/cluster/peers/removal-fence",
+    file: "src/node/cluster/peers/generation-check",
     find: "if (version === config.version && !isSenderStale)",
     replace: "if (true)",
   },

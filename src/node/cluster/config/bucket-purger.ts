@@ -64,7 +64,7 @@ interface BucketPurgerModules extends ClusterModules {
  *    n3 has the old records again, and next learns of a configuration with a new `carts`. Repairs would copy them to
  *    the other replicas. So a node also purges a name before it adopts a new generation of it (`prepareFor`).
  * 2. No purge deletes a record of the new bucket. This holds because n3 cannot store one before it adopts the new
- *    generation. While it has missed the removal, `isFencedByRemoval` refuses the requests of the nodes that have
+ *    generation. While it has missed the removal, `mayCrossGenerations` refuses the requests of the nodes that have
  *    released the name. Once it knows of the removal, `admits` refuses records of buckets that are not in its
  *    configuration. And each deletion checks at its commit that the name has not been reused meanwhile.
  *

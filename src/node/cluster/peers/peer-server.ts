@@ -14,7 +14,7 @@ import {
 import type { ClusterModules } from "../../../ports/base-modules.ts";
 import type { Instant } from "../../../ports/clock.ts";
 import { spanNameOf, type Span } from "../../../ports/tracing.ts";
-import { isFencedByRemoval } from "./removal-fence.ts";
+import { mayCrossGenerations } from "./generation-check.ts";
 import type { Envelope } from "../../../core/messages/envelope.ts";
 
 /** A request that is being served. Its handler calls `respond` exactly once, at once or later. */
@@ -105,7 +105,7 @@ export class PeerServer {
     }
     // The two nodes may mean different buckets by one name, because the bucket was removed and created again.
     // `stamp` says which removals the sender knows of. The refusal is shared: here too, one node is out of date.
-    if (isFencedByRemoval(config, stamp, request)) return "epoch-mismatch";
+    if (mayCrossGenerations(config, stamp, request)) return "epoch-mismatch";
     // A query is a request whose response counts as evidence of what this replica stores. A member queries only after
     // its heartbeat, which reveals if this node has lost data that the member has seen. A coordinator-only node keeps
     // no such history, and would take a lost record for an absent one, so it must wait for the members' reports.

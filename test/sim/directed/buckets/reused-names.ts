@@ -11,7 +11,7 @@ const bucket = parseBucketName("reused");
 export const REUSED_NAMES: readonly Schedule[] = [
   {
     name: "a write message that is delayed until its bucket's name is reused is refused",
-    catches: ["removal-fence-off"],
+    catches: ["generation-check-off"],
     run: async () => {
       const stage = await openWithBucket();
       const { cluster, a, b, c } = stage;

@@ -25,11 +25,11 @@ const IDENTITY = "0123456789abcdef";
 const DIRECTORY = "1".repeat(16);
 const TOO_OLD = expect.objectContaining({ code: "cursor-too-old" });
 const POSITION: LogPosition = { directory: DIRECTORY, number: 7 };
-// `since` is the configuration version that enabled the feed. All changes up to the timestamp `fence`
+// `since` is the configuration version that enabled the feed. All changes up to the timestamp `deliveredUpTo`
 // have been delivered.
 const SIMPLE_CURSOR: ChangeCursor = {
   since: 1,
-  fence: 1 as HlcTimestamp,
+  deliveredUpTo: 1 as HlcTimestamp,
   members: new Map([[N1, POSITION]]),
 };
 
@@ -45,13 +45,13 @@ const position: fc.Arbitrary<LogPosition> = fc.record({
 });
 const cursor: fc.Arbitrary<ChangeCursor> = fc.record({
   since: fc.maxSafeNat(),
-  fence: timestamp,
+  deliveredUpTo: timestamp,
   members: fc
     .array(fc.tuple(fc.constantFrom(...MEMBERS), position))
     .map((entries) => new Map(entries)),
   snapshot: fc.option(
     fc.record({
-      fence: timestamp,
+      deliveredUpTo: timestamp,
       after: fc.option(
         fc.oneof(
           key,

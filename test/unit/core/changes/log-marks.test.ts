@@ -1,5 +1,5 @@
 // `LogMarks` is a sparse index of a change log: each mark pairs an entry number with the highest
-// timestamp up to it. It finds where to resume reading for a given timestamp (the fence).
+// timestamp up to it. It finds where to resume reading for a given timestamp.
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -24,13 +24,13 @@ test("seeking to a timestamp in the change log's index skips no entry with a hig
       const timestamps = randomTimestamps(seed, entries);
       const marks = new LogMarks([], NO_TIMESTAMP);
       for (const [at, timestamp] of timestamps.entries()) marks.add(at + 1, timestamp);
-      for (const fence of [
+      for (const deliveredUpTo of [
         randomFence as HlcTimestamp,
         ...marks.all.map(([, timestamp]) => timestamp),
       ]) {
         // A reader skips the entries up to this number.
-        const through = marks.lastPositionUpTo(fence) ?? 0;
-        expect(Math.max(0, ...timestamps.slice(0, through))).toBeLessThanOrEqual(fence);
+        const through = marks.lastPositionUpTo(deliveredUpTo) ?? 0;
+        expect(Math.max(0, ...timestamps.slice(0, through))).toBeLessThanOrEqual(deliveredUpTo);
       }
       // Conversely, the index never underestimates the highest timestamp up to a random entry.
       const number = 1 + (randomFence % entries);
@@ -47,7 +47,7 @@ test("the index of a 300,000-entry change log has at most 256 marks, and locates
   for (const [at, timestamp] of timestamps.entries()) marks.add(at + 1, timestamp);
   expect(marks.all.length).toBeLessThanOrEqual(256);
   // Timestamps grow by about 10 per entry, so this is near entry 290,000.
-  const fence = 10 * 290_000;
-  const first = timestamps.findIndex((timestamp) => timestamp > fence);
-  expect(marks.lastPositionUpTo(fence as HlcTimestamp)).toBeGreaterThan(first - 1_024);
+  const deliveredUpTo = 10 * 290_000;
+  const first = timestamps.findIndex((timestamp) => timestamp > deliveredUpTo);
+  expect(marks.lastPositionUpTo(deliveredUpTo as HlcTimestamp)).toBeGreaterThan(first - 1_024);
 });

@@ -196,7 +196,7 @@ const log: fc.Arbitrary<PeerRequest> = fc
     bucket: bucketName,
     prefix: fc.oneof(fc.constant(new Uint8Array(0)), key),
     since: fc.maxSafeNat(),
-    fence: timestamp,
+    deliveredUpTo: timestamp,
     position: fc.option(
       fc.oneof(
         fc.constant("end" as const),

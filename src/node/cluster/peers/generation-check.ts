@@ -25,7 +25,7 @@ const NO_REMOVALS: RemovalStamp = { version: 0, released: 0, drained: 0 };
  *
  * These are rules 1 and 2 of "Removing a bucket" in docs/design/002-buckets.md.
  */
-export function isFencedByRemoval(
+export function mayCrossGenerations(
   config: BucketNames,
   stamp: RemovalStamp | undefined,
   request: PeerRequest,
