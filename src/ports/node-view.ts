@@ -4,7 +4,7 @@ import type { BucketProperties } from "../core/buckets/bucket.ts";
 import type { ScarceResource, DiskShortfall } from "../core/limits/free-space.ts";
 import type { BucketName, NodeId } from "../core/ids.ts";
 import type { RecordKey } from "../core/record-key.ts";
-import type { Report } from "../core/messages/report.ts";
+import type { ReportBytes } from "../core/messages/report.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import { LATE_PEER } from "../core/membership/failure-detector.ts";
 import type { ClockOffset } from "../core/membership/peer-clock.ts";
@@ -115,7 +115,7 @@ export interface ProcessView {
 
 /** Another node's status report, or the reason why there is none. */
 export type PeerReport = { readonly node: NodeId } & (
-  | { readonly report: Report }
+  | { readonly report: ReportBytes }
   | { readonly state: "not-ready" | "unreachable"; readonly reason: string }
 );
 

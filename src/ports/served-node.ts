@@ -16,7 +16,7 @@ import type {
   UpgradeView,
 } from "./node-view.ts";
 import type { Operations } from "./operations.ts";
-import type { Report } from "../core/messages/report.ts";
+import type { ReportBytes } from "../core/messages/report.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { MemberUsage } from "../core/usage/usage.ts";
 import type { StorageSpace } from "./storage.ts";
@@ -38,7 +38,7 @@ export interface ServedNode {
   /** The status reports of all nodes, including this one. */
   readonly reports: {
     /** @param own builds this node's report whenever a peer requests it */
-    open(own: () => Report): void;
+    open(own: () => ReportBytes): void;
     others(): Promise<readonly PeerReport[]>;
   };
   readonly clusterConfig: ClusterConfig;

@@ -6,7 +6,7 @@ import { isNodeId, type NodeId } from "../ids.ts";
  * A node's status report for operators, as UTF-8 JSON. Nodes only relay it, so fields added by later releases pass
  * through.
  */
-export type Report = Uint8Array;
+export type ReportBytes = Uint8Array;
 
 /**
  * The report of a coordinator-only node. It accepts no peer connections, so it pushes the report to members that want
@@ -14,7 +14,7 @@ export type Report = Uint8Array;
  */
 export interface PeerReportMessage {
   readonly from: NodeId;
-  readonly report: Report;
+  readonly report: ReportBytes;
 }
 
 export function encodePeerReport(writer: ByteWriter, { from, report }: PeerReportMessage): void {

@@ -69,7 +69,7 @@ import {
   decodePeerReport,
   encodePeerReport,
   type PeerReportMessage,
-  type Report,
+  type ReportBytes,
 } from "./report.ts";
 import { decodeScan, encodeScan, type ScanRequest, type ScanResponse } from "./scan.ts";
 import {
@@ -537,7 +537,7 @@ const REQUESTS = {
   // Operators' commands and background work. The response is JSON.
 
   /** The node's status report. */
-  report: row<Request<"report">, Report>({
+  report: row<Request<"report">, ReportBytes>({
     tag: 0x2b,
     decode: (reader) => finished(reader, { kind: "report" }),
     response: REPORT,
@@ -545,14 +545,14 @@ const REQUESTS = {
     isServedInAnyEpoch: true,
   }),
   /** The number of keys and bytes that the member stores. */
-  usage: row<Request<"usage">, Report>({
+  usage: row<Request<"usage">, ReportBytes>({
     tag: 0x35,
     decode: (reader) => finished(reader, { kind: "usage" }),
     response: REPORT,
     buckets: "none",
   }),
   /** The size of each partition of a bucket with a quota. Needs the feature `quotas`. */
-  sizes: row<Request<"sizes", { readonly bucket: BucketName }>, Report>({
+  sizes: row<Request<"sizes", { readonly bucket: BucketName }>, ReportBytes>({
     tag: 0xc3,
     encode: (writer, { bucket }) => writer.shortText(bucket),
     decode: (reader) => {
@@ -564,7 +564,7 @@ const REQUESTS = {
     buckets: ({ bucket }) => [bucket],
   }),
   /** Deletes nothing: only asks how far the member has purged the removed buckets. Needs the feature `removals`. */
-  purge: row<Request<"purge">, Report>({
+  purge: row<Request<"purge">, ReportBytes>({
     tag: 0xd1,
     decode: (reader) => finished(reader, { kind: "purge" }),
     response: REPORT,
@@ -573,7 +573,7 @@ const REQUESTS = {
   /** Whether the member has missed writes. `repair` also starts a tree exchange. */
   convergence: rowWithVariants<
     Request<"convergence", { readonly action: ConvergenceAction }>,
-    Report,
+    ReportBytes,
     ConvergenceAction
   >({
     tags: { show: 0x6a, repair: 0x6c },
@@ -588,7 +588,7 @@ const REQUESTS = {
    */
   gc: rowWithVariants<
     Request<"gc", { readonly action: CompactionAction | "flush" | "drain" }>,
-    Report,
+    ReportBytes,
     CompactionAction | "flush" | "drain"
   >({
     // `drain` asks for the oldest configuration version in use, and needs the feature `quorum-transitions`.
@@ -603,7 +603,7 @@ const REQUESTS = {
    * names a bucket, but `buckets` is "none": no record travels in either direction, and the member deletes records only
    * while its own configuration says that the bucket's mirror is purging them.
    */
-  mirror: row<Request<"mirror", { readonly json: Uint8Array }>, Report>({
+  mirror: row<Request<"mirror", { readonly json: Uint8Array }>, ReportBytes>({
     tag: 0xc6,
     encode: (writer, { json }) => writeChecksummed(writer, json),
     decode: (reader) => ({ kind: "mirror", json: copyBytes(readChecksummed(reader)) }),
@@ -614,7 +614,7 @@ const REQUESTS = {
    * A `PauseRequest`, with which a backup pauses writes. Needs the feature `transactions`. It is a query because the
    * response claims that no transaction's lock is left on the member, which a disk that lost one would also claim.
    */
-  pause: row<Request<"pause", { readonly json: Uint8Array }>, Report>({
+  pause: row<Request<"pause", { readonly json: Uint8Array }>, ReportBytes>({
     tag: 0xb4,
     encode: (writer, { json }) => writeChecksummed(writer, json),
     decode: (reader) => ({ kind: "pause", json: copyBytes(readChecksummed(reader)) }),

@@ -24,7 +24,7 @@ import {
   encodeSequencerResult,
   type SequencerResponse,
 } from "./sequencer.ts";
-import type { Report } from "./report.ts";
+import type { ReportBytes } from "./report.ts";
 import { decodeScanned, encodeScanned, type ScanResponse } from "./scan.ts";
 import { decodeVote, encodeVote, type Vote } from "./vote.ts";
 import type { AttemptReport } from "../attempts/attempt.ts";
@@ -49,7 +49,7 @@ import { encodeSized } from "./key-group.ts";
 //       attempts        knownMs, varint | rival, varint | hasAllAttempts, 1
 //     group             OK | for each key: length, 4 | that key's response
 //     scan, list, log   OK | the page, which the request's own file encodes
-//     report            OK | opaque bytes (a `Report`, unrelated to the `AttemptReport` above)
+//     report            OK | opaque bytes
 //
 // A `record` and `seen` have no length: they extend to the end of the payload.
 
@@ -174,7 +174,7 @@ export function encodeLogResponse(
   encodeLogPage(writer, response.value);
 }
 
-export function encodeReportResponse(writer: ByteWriter, response: ReplicaResponse<Report>): void {
+export function encodeReportResponse(writer: ByteWriter, response: ReplicaResponse<ReportBytes>): void {
   if (response.kind !== "ok") return encodeFailure(writer, response);
   writer.u8(RESPONSE_OK);
   writer.bytes(response.value);
@@ -310,7 +310,7 @@ export function decodeLogResponse(
 }
 
 /** @throws DecodeError */
-export function decodeReportResponse(payload: Uint8Array): ReplicaResponse<Report> {
+export function decodeReportResponse(payload: Uint8Array): ReplicaResponse<ReportBytes> {
   const reader = new ByteReader(payload);
   const status = reader.u8();
   if (status === RESPONSE_OK) return ok(reader.rest());

@@ -7,9 +7,9 @@ import { recordOf, type KvRecord } from "../version/record.ts";
 
 // The `scan` request, with which a node copies a partition from a peer page by page, in a resync or a rebalance, and its
 // response. The node reads from several replicas, which mostly have the same records. So it sends the digest of the page
-// that it got from the first as a hint, and the others respond `same` instead of repeating the page.
+// that it got from the first, and the others respond `same` instead of repeating the page.
 //
-//     request   partition and flags, 2 bytes | after | [bucket] | [hint: through, digest]
+//     request   partition and flags, 2 bytes | after | [bucket] | [knownPage: through, digest]
 //     response  [SOURCE_BUSY] PAGE_SAME, or PAGE_CONTINUES or PAGE_ENDS and each entry's key and record
 //
 // Variable fields follow their length, which has 4 bytes for keys and records. An empty key or digest means none.
@@ -20,7 +20,7 @@ export interface ScanRequest {
   readonly after: RecordKey | undefined;
   /** Restricts the scan to one bucket; undefined: all buckets. */
   readonly bucket?: BucketName | undefined;
-  readonly hint?: ScanHint | undefined;
+  readonly knownPage?: KnownPage | undefined;
   /**
    * Asks for whatever the source can read, even if the partition is out of sync or corrupt. A key that is not in such a
    * page may still exist. Only for peers with the feature `partial-scans`.
@@ -29,16 +29,16 @@ export interface ScanRequest {
 }
 
 /** What the requester has from other sources. A source that ignores it still returns a correct page. */
-export interface ScanHint {
+export interface KnownPage {
   /** The page should stop at this key, so that the sources' pages line up, unless it would then be empty. */
   readonly through: RecordKey | undefined;
   /** The {@link pageDigest} of a page that need not be sent. */
   readonly digest: string | undefined;
 }
 
-/** Without a hint in the request, the page is always sent and `isBusy` is false. */
+/** Without `knownPage` in the request, the page is always sent and `isBusy` is false. */
 export interface ScanResponse {
-  /** `same`: the page has the digest in the hint. */
+  /** `same`: the page has the digest of `knownPage`. */
   readonly page: ScanPage | "same";
   /** The source is serving clients, so the requester should yield to them. */
   readonly isBusy: boolean;
@@ -53,8 +53,8 @@ export interface ScanPage {
 
 /** The flags are the high bits of the partition field. This one is set if a bucket name follows `after`. */
 const FLAG_BUCKET = 0x8000;
-/** Set in the partition field if a hint follows after that. */
-const FLAG_HINT = 0x4000;
+/** Set in the partition field if `knownPage` follows after that. */
+const FLAG_KNOWN_PAGE = 0x4000;
 const FLAG_PARTIAL = 0x2000;
 // The tags of a response. Any two differ in four bits, so a flipped bit gives an invalid tag.
 /** An optional prefix to one of the other three. */
@@ -67,31 +67,31 @@ const LENGTHS_BYTES = 8;
 
 export function encodeScan(
   writer: ByteWriter,
-  { partition, after, bucket, hint, isPartial }: ScanRequest,
+  { partition, after, bucket, knownPage, isPartial }: ScanRequest,
 ): void {
   writer.u16(
     partition |
       (bucket === undefined ? 0 : FLAG_BUCKET) |
-      (hint === undefined ? 0 : FLAG_HINT) |
+      (knownPage === undefined ? 0 : FLAG_KNOWN_PAGE) |
       (isPartial === true ? FLAG_PARTIAL : 0),
   );
   encodeBytes(writer, after ?? EMPTY_BYTES);
   if (bucket !== undefined) writer.shortText(bucket);
-  if (hint === undefined) return;
-  encodeBytes(writer, hint.through ?? EMPTY_BYTES);
-  writer.shortText(hint.digest ?? "");
+  if (knownPage === undefined) return;
+  encodeBytes(writer, knownPage.through ?? EMPTY_BYTES);
+  writer.shortText(knownPage.digest ?? "");
 }
 
 /** @throws DecodeError */
 export function decodeScan(reader: ByteReader): ScanRequest {
   const field = reader.u16();
-  const partition = field & ~(FLAG_BUCKET | FLAG_HINT | FLAG_PARTIAL);
+  const partition = field & ~(FLAG_BUCKET | FLAG_KNOWN_PAGE | FLAG_PARTIAL);
   const after = decodeOptionalKey(reader);
   const bucket = (field & FLAG_BUCKET) === 0 ? undefined : reader.shortText();
   const scan = {
     partition,
     after,
-    ...((field & FLAG_HINT) !== 0 && { hint: decodeHint(reader) }),
+    ...((field & FLAG_KNOWN_PAGE) !== 0 && { knownPage: decodeKnownPage(reader) }),
     ...((field & FLAG_PARTIAL) !== 0 && { isPartial: true }),
   };
   reader.finish();
@@ -100,7 +100,7 @@ export function decodeScan(reader: ByteReader): ScanRequest {
   return { ...scan, bucket };
 }
 
-function decodeHint(reader: ByteReader): ScanHint {
+function decodeKnownPage(reader: ByteReader): KnownPage {
   const through = decodeOptionalKey(reader);
   const digest = reader.shortText();
   return { through, digest: digest === "" ? undefined : digest };

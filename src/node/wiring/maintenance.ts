@@ -2,7 +2,7 @@ import type { RunningOperations } from "../../coordinator/admission/running-oper
 import type { Coordinator } from "../../coordinator/coordinator.ts";
 import type { CompactionAction } from "../../core/compaction.ts";
 import { utf8 } from "../../core/encoding/bytes.ts";
-import type { Report } from "../../core/messages/report.ts";
+import type { ReportBytes } from "../../core/messages/report.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
 import type { NodeId, BucketName } from "../../core/ids.ts";
 import type { RecordKey } from "../../core/record-key.ts";
@@ -193,7 +193,7 @@ export class Maintenance {
   /** Handles a peer's `gc` request: flushes the disk for the peer's scrub, or starts or reports a compaction. */
   async respondToGc(
     action: CompactionAction | "flush" | "drain",
-  ): Promise<ReplicaResponse<Report>> {
+  ): Promise<ReplicaResponse<ReportBytes>> {
     if (action === "drain")
       return { kind: "ok", value: utf8(JSON.stringify(this.quorumRepair.drainReport)) };
     const result =

@@ -4,7 +4,7 @@ import { utf8 } from "../../../core/encoding/bytes.ts";
 import { messageOf } from "../../../core/errors.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
-import type { Report } from "../../../core/messages/report.ts";
+import type { ReportBytes } from "../../../core/messages/report.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
 import {
   bucketOfRecordKey,
@@ -116,7 +116,7 @@ export class BucketPurger extends Worker {
   }
 
   /** This member's response to a peer. */
-  respond(): ReplicaResponse<Report> {
+  respond(): ReplicaResponse<ReportBytes> {
     return { kind: "ok", value: utf8(JSON.stringify(this.state)) };
   }
 

@@ -1,7 +1,7 @@
 import { reasonText, type ReplicaResponse, type Failure } from "../../../core/response.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
-import type { Report, PeerReportMessage } from "../../../core/messages/report.ts";
+import type { ReportBytes, PeerReportMessage } from "../../../core/messages/report.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { PeerReport } from "../../../ports/node-view.ts";
 import { requestPeer } from "../request-peer.ts";
@@ -23,22 +23,22 @@ interface ReportsModules {
 /** Collects the status reports of all nodes, so that an operator can get them from any one node. */
 export class Reports {
   readonly #modules: ReportsModules;
-  #buildOwnReport: (() => Report) | undefined;
+  #buildOwnReport: (() => ReportBytes) | undefined;
   #inFlight: Promise<readonly PeerReport[]> | undefined;
   /** The coordinator-only nodes whose reports are awaited. They accept no requests, so they push their reports. */
-  readonly #awaited = new Map<NodeId, (report: Report) => void>();
+  readonly #awaited = new Map<NodeId, (report: ReportBytes) => void>();
 
   constructor(modules: ReportsModules) {
     this.#modules = modules;
   }
 
   /** @param own builds this node's report whenever a peer requests it */
-  open(own: () => Report): void {
+  open(own: () => ReportBytes): void {
     this.#buildOwnReport = own;
   }
 
   /** This node's report. It is unavailable until `open`, which is called after the peers have been heard from. */
-  own(): ReplicaResponse<Report> {
+  own(): ReplicaResponse<ReportBytes> {
     if (this.#buildOwnReport === undefined) return { kind: "refused", reason: "resynchronising" };
     return { kind: "ok", value: this.#buildOwnReport() };
   }

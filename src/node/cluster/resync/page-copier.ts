@@ -64,7 +64,7 @@ export interface PageCopierModules extends TransferPaceModules {
   readonly telemetry: Telemetry;
 }
 
-interface PageRequest extends Omit<ScanRequest, "hint"> {
+interface PageRequest extends Omit<ScanRequest, "knownPage"> {
   readonly peer: NodeId;
   /** Where the previous source's page ended. Ending this one there too keeps the sources' pages comparable. */
   readonly through: RecordKey | undefined;
@@ -161,8 +161,8 @@ export class PageCopier {
       const deadline = clock.now() + PAGE_MS_MAX;
       if (this.#worker.isStopped)
         return { response: { kind: "refused", reason: "stopping" }, deadline };
-      const hint = { through, digest: expected?.digest };
-      return { response: await scan(peer, { ...range, hint }, deadline), deadline };
+      const knownPage = { through, digest: expected?.digest };
+      return { response: await scan(peer, { ...range, knownPage }, deadline), deadline };
     });
   }
 

@@ -4,7 +4,7 @@ import type { BucketName } from "../../../core/ids.ts";
 import {
   pageDigest,
   scanEntryBytes,
-  type ScanHint,
+  type KnownPage,
   type ScanPage,
   type ScanRequest,
   type ScanResponse,
@@ -56,12 +56,11 @@ export class ScanServer {
   async scan(request: ScanRequest, deadline: Instant): Promise<ReplicaResponse<ScanResponse>> {
     const response = await this.#read(request, deadline);
     if (response.kind !== "ok") return response;
-    // `hint` (unrelated to hinted handoff) describes the page that the peer has from another replica, so that an equal
-    // one need not be sent. `isBusy` asks the peer to yield to this node's clients, and is reported only with a hint.
-    const { hint } = request;
-    if (hint === undefined) return { kind: "ok", value: { page: response.value, isBusy: false } };
+    // `isBusy` asks the peer to yield to this node's clients, and is reported only with `knownPage`.
+    const { knownPage } = request;
+    if (knownPage === undefined) return { kind: "ok", value: { page: response.value, isBusy: false } };
     const isBusy = this.#modules.clientLoad.checkBusy();
-    return { kind: "ok", value: { page: applyHint(response.value, hint), isBusy } };
+    return { kind: "ok", value: { page: pageToSend(response.value, knownPage), isBusy } };
   }
 
   async #read(
@@ -136,7 +135,7 @@ export class ScanServer {
 }
 
 /** Ends the page where another source's page ended, and replaces it with `same` if it has that page's digest. */
-function applyHint(full: ScanPage, { through, digest }: ScanHint): ScanResponse["page"] {
+function pageToSend(full: ScanPage, { through, digest }: KnownPage): ScanResponse["page"] {
   const end = full.entries.findIndex(
     ({ key }) => through !== undefined && compareBytes(key, through) > 0,
   );

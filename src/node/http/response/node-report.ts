@@ -1,6 +1,6 @@
 import { KvError } from "../../../core/errors.ts";
 import { utf8, utf8Text } from "../../../core/encoding/bytes.ts";
-import type { Report } from "../../../core/messages/report.ts";
+import type { ReportBytes } from "../../../core/messages/report.ts";
 import type { NodeView, PeerReport, ProcessView } from "../../../ports/node-view.ts";
 import type { Traffic } from "../../io/traffic/traffic-log.ts";
 import { clusterJson, type ClusterJson } from "./cluster-json.ts";
@@ -67,7 +67,7 @@ export function nodeReport(view: NodeView, traffic: Traffic, process: ProcessVie
 }
 
 /** This node's report, encoded for a peer that requests it. */
-export function ownReport(view: NodeView, traffic: Traffic, process: ProcessView): Report {
+export function ownReport(view: NodeView, traffic: Traffic, process: ProcessView): ReportBytes {
   return utf8(JSON.stringify(nodeReport(view, traffic, process)));
 }
 

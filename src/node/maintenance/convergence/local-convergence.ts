@@ -1,7 +1,7 @@
 import type { ConvergenceAction, MemberConvergence } from "../../../core/convergence.ts";
 import { utf8 } from "../../../core/encoding/bytes.ts";
 import type { NodeId } from "../../../core/ids.ts";
-import type { Report } from "../../../core/messages/report.ts";
+import type { ReportBytes } from "../../../core/messages/report.ts";
 import type { ReplicaResponse } from "../../../core/response.ts";
 import type { BaseModules } from "../../../ports/base-modules.ts";
 import type { ConvergenceView } from "../../../ports/convergence.ts";
@@ -49,7 +49,7 @@ export class LocalConvergence {
   }
 
   /** Handles a peer's request. */
-  respond(action: ConvergenceAction): ReplicaResponse<Report> {
+  respond(action: ConvergenceAction): ReplicaResponse<ReportBytes> {
     return { kind: "ok", value: utf8(JSON.stringify(this.handle(action))) };
   }
 

@@ -5,7 +5,7 @@ import type { BucketName, NodeId } from "../../../core/ids.ts";
 import { withGenerationStamp, type MirrorChange } from "../../../core/layout/bucket-change.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import { isFinal, temporaryActorPrefix } from "../../../core/layout/finalisation.ts";
-import type { Report } from "../../../core/messages/report.ts";
+import type { ReportBytes } from "../../../core/messages/report.ts";
 import { newestCheckpoint, type Checkpoint } from "../../../core/mirror/checkpoint.ts";
 import {
   isWritable,
@@ -204,7 +204,7 @@ export class LocalSite {
     const states: MemberState[] = [];
     const failures: string[] = [];
     return new Promise((resolve, reject) => {
-      const onResponse = (node: NodeId, response: ReplicaResponse<Report>): void => {
+      const onResponse = (node: NodeId, response: ReplicaResponse<ReportBytes>): void => {
         if (!pending.delete(node)) return;
         // The response is JSON with a checksum, in the format of a metadata entry with an empty key.
         const state = response.kind === "ok" ? decodeMeta(EMPTY_BYTES, response.value) : undefined;

@@ -2,7 +2,7 @@ import { EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../../core/hlc.ts";
 import type { BucketName, NodeId } from "../../../core/ids.ts";
 import { parseJson } from "../../../core/messages/error.ts";
-import type { Report } from "../../../core/messages/report.ts";
+import type { ReportBytes } from "../../../core/messages/report.ts";
 import { newestCheckpoint, type Checkpoint } from "../../../core/mirror/checkpoint.ts";
 import type { CopiedProperties } from "../../../core/mirror/properties.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
@@ -182,11 +182,8 @@ export class MirrorMember {
     await this.#modules.store.put({ key: storageKey(bucket), value: undefined });
   }
 
-  /**
-   * Takes a {@link MemberRequest} and returns a {@link MemberState}, both encoded (`Report` is just bytes). Never
-   * rejects.
-   */
-  respond(request: Uint8Array): Promise<ReplicaResponse<Report>> {
+  /** Takes a {@link MemberRequest} and returns a {@link MemberState}, both encoded. Never rejects. */
+  respond(request: Uint8Array): Promise<ReplicaResponse<ReportBytes>> {
     const response = this.#respond(request).catch((error: unknown) => {
       this.#modules.telemetry.log.debug({ err: error }, "could not serve a mirror's worker");
       return { kind: "unknown", reason: "storage-error" } as const;
@@ -195,7 +192,7 @@ export class MirrorMember {
     return response.finally(() => this.#running.delete(response));
   }
 
-  async #respond(bytes: Uint8Array): Promise<ReplicaResponse<Report>> {
+  async #respond(bytes: Uint8Array): Promise<ReplicaResponse<ReportBytes>> {
     if (this.#isClosed) return { kind: "refused", reason: "stopping" };
     const { clusterConfig } = this.#modules;
     // Not validated further: the sender is authenticated.
@@ -255,7 +252,7 @@ export class MirrorMember {
   async #serveRecords(
     bucket: BucketName,
     records: MemberRequest["records"],
-  ): Promise<ReplicaResponse<Report>> {
+  ): Promise<ReplicaResponse<ReportBytes>> {
     const { isQuiescent } = this.#modules;
     const wasQuiescent = isQuiescent();
     if (records === "purge") await this.#renewActor(bucket);

@@ -3,7 +3,7 @@ import { EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import { parseJson } from "../../../core/messages/error.ts";
-import type { Report } from "../../../core/messages/report.ts";
+import type { ReportBytes } from "../../../core/messages/report.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
 import type { ReplicaResponse } from "../../../core/response.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
@@ -59,7 +59,7 @@ export class PauseMember {
     this.#modules = modules;
   }
 
-  async respond(json: Uint8Array): Promise<ReplicaResponse<Report>> {
+  async respond(json: Uint8Array): Promise<ReplicaResponse<ReportBytes>> {
     // Not validated further: the peer is authenticated.
     const state = await this.#apply(parseJson(json) as PauseRequest);
     return { kind: "ok", value: encodeMeta(EMPTY_BYTES, state) };

@@ -1,7 +1,7 @@
 import { utf8 } from "../../../core/encoding/bytes.ts";
 import type { BucketName, NodeId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
-import type { Report } from "../../../core/messages/report.ts";
+import type { ReportBytes } from "../../../core/messages/report.ts";
 import { parseRecordKey, recordKeysOf } from "../../../core/record-key.ts";
 import type { ReplicaResponse } from "../../../core/response.ts";
 import { chargeOf, type PartitionSizes, type QuotaPart } from "../../../core/usage/quota.ts";
@@ -93,7 +93,7 @@ export class QuotaCounter extends Worker {
    * This member's response to a peer, as one JSON array: the partitions' sizes, and then the sizes of their leases.
    * Release 0.7.0 reads only the first half.
    */
-  respond(name: BucketName): ReplicaResponse<Report> {
+  respond(name: BucketName): ReplicaResponse<ReportBytes> {
     const sizes = [...this.sizesOf(name), ...this.sizesOf(name, "leases")];
     return { kind: "ok", value: utf8(JSON.stringify(sizes)) };
   }

@@ -1,7 +1,7 @@
 import { utf8, utf8Text } from "../../../core/encoding/bytes.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
-import type { Report } from "../../../core/messages/report.ts";
+import type { ReportBytes } from "../../../core/messages/report.ts";
 import { reasonText, type ReplicaResponse } from "../../../core/response.ts";
 import type { UsageResponse } from "../../../core/usage/cluster-usage.ts";
 import type { MemberUsage } from "../../../core/usage/usage.ts";
@@ -54,7 +54,7 @@ export class UsageReports {
   }
 
   /** This member's response to a peer, as JSON. */
-  respond(): ReplicaResponse<Report> {
+  respond(): ReplicaResponse<ReportBytes> {
     return { kind: "ok", value: utf8(JSON.stringify(this.#localState())) };
   }
 

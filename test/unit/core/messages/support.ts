@@ -86,19 +86,19 @@ const scan: fc.Arbitrary<PeerRequest> = fc
     after: fc.option(recordKeys, { nil: undefined }),
     bucket: fc.option(fc.constantFrom("default", "a.b-c").map(parseBucketName), { nil: undefined }),
     isPartial: fc.boolean(),
-    hint: fc.option(
+    knownPage: fc.option(
       fc.record({
         through: fc.option(recordKeys, { nil: undefined }),
         digest: fc.constantFrom(undefined, "\u0000\u00ff".repeat(16)),
       }),
     ),
   })
-  .map(({ bucket, hint, isPartial, ...range }) => ({
+  .map(({ bucket, knownPage, isPartial, ...range }) => ({
     kind: "scan",
     scan: {
       ...range,
       ...(bucket && { bucket }),
-      ...(hint && { hint: { ...hint } }),
+      ...(knownPage && { knownPage: { ...knownPage } }),
       ...(isPartial && { isPartial }),
     },
   }));

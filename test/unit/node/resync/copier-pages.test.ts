@@ -1,4 +1,4 @@
-// The copier resyncs n1 by fetching pages of records from n2 and n3. A scan's `hint` lets a source
+// The copier resyncs n1 by fetching pages of records from n2 and n3. A scan's `knownPage` lets a source
 // skip sending a page that is identical to the other source's.
 
 import { describe, expect, test } from "vitest";
@@ -37,7 +37,7 @@ const TOTAL_BYTES = pageBytes({ entries: ALL_ENTRIES, ended: true });
 interface CopyOptions {
   readonly n2?: Entries;
   readonly n3?: Entries;
-  /** The source that gets no hints, and so always sends its page. */
+  /** The source that gets no `knownPage`, and so always sends its page. */
   readonly legacySource?: string | undefined;
   /** The node that reports client load. */
   readonly busyNode?: string;
@@ -106,7 +106,7 @@ async function startCopy({
     scan: async (peer, scan, deadline) => {
       state.fetches += 1;
       await exclusively(`a fetch from ${peer}`);
-      const request = peer === legacySource ? { ...scan, hint: undefined } : scan;
+      const request = peer === legacySource ? { ...scan, knownPage: undefined } : scan;
       const writer = new ByteWriter();
       encodeScanResponse(
         writer,
