@@ -2,7 +2,7 @@ import { isUrlWithCredentials, redactUrl } from "./redact-url.ts";
 
 /** What is known of a write after an error: whether this attempt may become visible. */
 export type Outcome = "not-applied" | "unknown";
-/** What the client should do: give up, retry under the same write id (the idempotency key), or retry after a pause. */
+/** What the client should do: give up, retry under the same write id, or retry after a pause. */
 export type Retry = "no" | "same-write-id" | "after";
 
 interface ErrorSpec {
@@ -146,7 +146,7 @@ export interface ErrorData {
   readonly atDeadline?: boolean;
   /** With `key-not-found`: a tombstone was found. */
   readonly deleted?: boolean;
-  /** The dots (actor and timestamp) of the siblings that the rejected write does not supersede. */
+  /** The dots of the siblings that the rejected write does not supersede. */
   readonly siblings?: readonly string[];
   /** The position, from 0, of the transaction's operation whose check or increment failed. */
   readonly index?: number;

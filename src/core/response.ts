@@ -35,8 +35,8 @@ export const REFUSALS = [
   /** The bucket is mirrored between two clusters, and this one may not write to it. */
   "read-only",
   /**
-   * The replica has forgotten write ids (idempotency keys) too soon to rule out that an earlier attempt was applied.
-   * Only this attempt is known not to be. Replicas never send this: the coordinator derives it from their response.
+   * The replica has forgotten write ids too soon to rule out that an earlier attempt was applied. Only this attempt is
+   * known not to be. Replicas never send this: the coordinator derives it from their response.
    */
   "short-history",
   /** The bucket's only replica was recovered from a corrupt database, and no operator has accepted the loss yet. */

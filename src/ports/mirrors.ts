@@ -6,8 +6,8 @@ import type { MirrorAction, MirrorStatus, PromotionAction } from "../core/mirror
 import type { KvRecord } from "../core/version/record.ts";
 import type { Version } from "../core/version/version.ts";
 
-// A mirror replicates a bucket asynchronously between two clusters, called sites. The other site is the "peer" here.
-// `Mirrors` is what the HTTP API calls, and `MirrorLink` is how a node reaches the other site. See docs/design/015-mirrors.md.
+// `Mirrors` is what the HTTP API calls, and `MirrorLink` is how a node reaches the other site. See
+// docs/design/015-mirrors.md.
 
 /** Limits on the messages between two sites. A response may hold one `siblings` record of the maximum size. */
 export const MIRROR_REQUEST_BYTES_MAX = 16 * 1024;

@@ -31,7 +31,7 @@ export interface ServedNode {
   readonly operations: Operations;
   /** The clock by which `operations` reads instants. */
   readonly clock: Clock;
-  /** Manages the buckets that are replicated to or from another cluster. */
+  /** Manages the mirrors. */
   readonly mirrors: Mirrors;
   /** Briefly pauses writes to `strong` buckets, and ends the transactions in flight. */
   readonly writePause: Pauses;
@@ -118,7 +118,7 @@ export interface MemberStatus {
   readonly tombstoneGc: TombstoneGcView;
   /** Why this replica does not serve some partitions; undefined if it is in sync. */
   readonly resync: ResyncView | undefined;
-  /** undefined unless a salvage (the recovery of a corrupt store) may have lost data that no other replica has. */
+  /** undefined unless a salvage may have lost data that no other replica has. */
   readonly salvageLoss: SalvageLoss | undefined;
   /** The HLC: no timestamp assigned so far is higher, and no later one lower. */
   readonly timestamp: number;

@@ -1,8 +1,8 @@
 import { msOfTimestamp, type HlcTimestamp } from "../hlc.ts";
 import { RECENT_MS, type PastWrite } from "../version/recent-writes.ts";
 
-// A write is one client operation, and its write id is its idempotency key. An attempt is one request that carries the
-// write: the first, or a retry. This file has what nodes exchange about attempts (docs/design/017-write-ids.md).
+// A write is one client operation. An attempt is one request that carries the write: the first, or a retry. This file
+// has what nodes exchange about attempts (docs/design/017-write-ids.md).
 //
 // Invariant: with R + W > N, no attempt undoes what followed the write's acknowledgement, however late it runs. Suppose
 // that a client sends PUT k=A with the id X to n1, which freezes before it reads the request. The client retries
@@ -85,8 +85,8 @@ export interface HistoryReport {
  * The age up to which an attempt can be checked at all. The tombstone and the write id of an older write may have been
  * garbage-collected.
  *
- * @param fence the write fence, the timestamp up to which replicas reject client writes. It is always older than
- * `RECENT_MS`, for which write ids are kept, although it seems younger to a clock that was set back.
+ * @param fence the write fence. It is always older than `RECENT_MS`, for which write ids are kept, although it seems
+ * younger to a clock that was set back.
  */
 export function attemptAgeMsMax(wallMs: number, fence: HlcTimestamp): number {
   return Math.max(RECENT_MS, wallMs - msOfTimestamp(fence));

@@ -45,8 +45,8 @@ const IS_NEGATIVE = 4;
 const NO_ENTRIES: readonly TableEntry[] = [];
 
 /**
- * The in-memory table behind a replica's write history and its log of attempts. Both remember write ids (idempotency
- * keys), so that a retry is recognised.
+ * The in-memory table behind a replica's write history and its log of attempts. Both remember write ids, so that a
+ * retry is recognised.
  *
  * A queue of entries with a hash index by write id, limited in age and in number. It takes about 50 bytes per entry and
  * gives the garbage collector no work, whereas a Map of a million objects would lengthen its pauses.

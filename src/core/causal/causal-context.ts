@@ -6,9 +6,9 @@ import type { ActorId } from "../ids.ts";
  * A version vector: the versions of a `siblings` key that a client has seen. A read returns it, and a write that sends
  * it back supersedes exactly those versions.
  *
- * It has one timestamp per actor (the identity under which a node creates versions), which covers all of that actor's
- * versions up to then. That is enough, because a replica with a version has stored or discarded every earlier one of
- * the same actor. The encoding is the same on disk, on the wire and within a client's token, with sizes in bytes:
+ * It has one timestamp per actor, which covers all of that actor's versions up to then. That is enough, because a
+ * replica with a version has stored or discarded every earlier one of the same actor. The encoding is the same on disk,
+ * on the wire and within a client's token, with sizes in bytes:
  *
  *     (actor, 12 | timestamp, 8) for each actor, actors ascending
  */

@@ -12,8 +12,7 @@ import type { LogPosition } from "../messages/changes.ts";
 // all of its progress: a position in each member's change log, and a timestamp for the logs in which it has no
 // position. `coordinator/changes/change-feed.ts` explains why that misses no change.
 //
-// A snapshot delivers the bucket's current keys in order, for a subscriber that the logs cannot bring up to date. The
-// cluster identity is an id that a cluster gets when it first finalises a release, that is, gives up the rollback.
+// A snapshot delivers the bucket's current keys in order, for a subscriber that the logs cannot bring up to date.
 
 /** A subscriber's position in a change feed. */
 export interface ChangeCursor {
@@ -33,8 +32,8 @@ export interface SnapshotProgress {
   /** All keys up to this one have been delivered. */
   readonly after: Key | undefined;
   /**
-   * In the snapshot for a mirror (a copy in another cluster), the partition to which `after` refers. `cursorText` does
-   * not encode it: the mirror appends it to the text.
+   * In the snapshot for a mirror, the partition to which `after` refers. `cursorText` does not encode it: the mirror
+   * appends it to the text.
    */
   readonly partition?: number;
   /** The subscriber already has data from the bucket, so the snapshot must include tombstones. */

@@ -12,9 +12,8 @@ import type { SiteState } from "../mirror/site-messages.ts";
 
 // Lets change feed subscribers move to another cluster and keep their copy of the bucket.
 //
-// A mirror replicates a bucket between two clusters ("sites"), from a writable source to a read-only target. A planned
-// promotion swaps their roles without losing a write. Say that A was the source, and B is promoted. A cursor normally
-// works only in the cluster that issued it, so a subscriber of A would have to start again with an empty copy. Instead:
+// Say that A was a mirror's source, and B takes over in a planned promotion. A cursor normally works only in the
+// cluster that issued it, so a subscriber of A would have to start again with an empty copy. Instead:
 //
 // 1. During the promotion, B records which feed it takes over (`handoverFrom`).
 // 2. When the subscriber brings its cursor to B, B checks it against that record (`handedOverCursor`).

@@ -68,9 +68,9 @@ export function parseChangeValue(name: Uint8Array, value: Uint8Array): Key | und
 }
 
 /**
- * Marks a log entry as one that a mirror (replication to another cluster) must not send, such as that of a record which
- * came from that cluster. The mark takes no space: the entry is stored under `name`, but its checksum is computed over
- * this variant. A reader calls {@link parseChangeValue} with both names, and sees which one matches.
+ * Marks a log entry as one that a mirror must not send, such as that of a record which came from its peer. The mark
+ * takes no space: the entry is stored under `name`, but its checksum is computed over this variant. A reader calls
+ * {@link parseChangeValue} with both names, and sees which one matches.
  */
 export function mirroredName(name: Uint8Array): Uint8Array {
   return concatBytes([name, MIRRORED]);

@@ -18,7 +18,7 @@ import { dotText, type Dot } from "../version/dot.ts";
 export interface Explanation {
   /** In the order of the preference list. */
   readonly replicas: readonly ReplicaFacts[];
-  /** The versions in the merge of all responses, which are the newest known. A dot is an actor and a timestamp. */
+  /** The versions in the merge of all responses, which are the newest known. */
   readonly newest: readonly Dot[];
   /** For R from 1 to N, or the one R of a strong bucket; undefined if N is too large to forecast. */
   readonly reads: readonly ReadForecast[] | undefined;

@@ -21,8 +21,6 @@ import { checkSiblingsReplicas } from "./quorum-resize.ts";
 // How the creation, modification and removal of buckets and their mirrors change the cluster configuration. All
 // functions are pure, and return the same object if a change has no effect, so that a retry is harmless.
 //
-// A mirror replicates a bucket to or from another cluster; `mirror/mirror.ts` has its state and phases.
-//
 // A bucket's name can be reused, and generations tell the buckets of one name apart. Removals are numbered: suppose
 // that `carts` is removal 3. The name stays reserved, in `config.removed`, until every member has deleted its records.
 // It is then freed ("released"). A new bucket's generation is the highest freed number, so the next `carts` has at
@@ -85,9 +83,7 @@ export interface MirrorsChange {
   readonly changes: readonly MirrorChange[];
 }
 
-/**
- * Frees the names of the removals up to this number, whose records all members have deleted. Only nodes create it.
- */
+/** Frees the names of the removals up to this number, whose records all members have deleted. Only nodes create it. */
 export interface NamesChange {
   readonly kind: "release-names";
   readonly upTo: number;

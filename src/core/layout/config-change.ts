@@ -65,9 +65,8 @@ import { KvError } from "../errors.ts";
 //     transfer-limit             limits the bandwidth of data transfers
 //     users                      replaces the users
 //
-// `voters` are the members whose majority decides a change, by Paxos. A configuration without them is from before
-// majority voting: every member must store each change. It supports only the simple membership changes of
-// `member-change.ts`, and no plans.
+// A configuration without `voters` is from before majority voting: every member must store each change. It supports
+// only the simple membership changes of `member-change.ts`, and no plans.
 
 /** Changes that are refused in a configuration without `voters`. */
 type VotedChange = PlanChange | CancelPlanChange | VoterChange;

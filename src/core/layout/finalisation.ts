@@ -98,10 +98,10 @@ export function keepsFinalisation(
 export function finalised(config: ClusterConfig, change: FinaliseChange): ClusterConfig {
   if (isFinal(config, change.release)) return config;
   const identity = config.finalisation?.identity ?? change.identity;
-  // Once there are voters, a member serves only while it has a configuration lease: recent confirmation by its peers
-  // that its configuration is the newest. So a change can normally take effect without an unreachable member, once its
-  // lease has expired. The change that introduces voters cannot, because a member that misses it needs no lease and
-  // serves on. `votedSince` marks that version, so that it takes effect only when every member has it.
+  // Once there are voters, a member serves only while it has a configuration lease. So a change can normally take
+  // effect without an unreachable member, once its lease has expired. The change that introduces voters cannot, because
+  // a member that misses it needs no lease and serves on. `votedSince` marks that version, so that it takes effect only
+  // when every member has it.
   const firstVoters = config.voters === undefined ? parseVoters(change.voters) : undefined;
   return {
     ...config,

@@ -2,7 +2,7 @@ import type { NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { isEarlier } from "../releases/release.ts";
 
-// Whether and when a rolling upgrade can be finalised, which rules out a rollback, given the releases that members run.
+// Whether and when a rolling upgrade can be finalised, given the releases that members run.
 
 /** What a node knows about the release that a member runs. */
 export interface MemberReleaseInfo {

@@ -67,9 +67,9 @@ export function movingReplicaSet(
 }
 
 /**
- * Whether a request with this quorum size needs the configuration lease, the node's proof that its configuration is
- * current. It does if its guarantee relies on intersecting other quorums, which an outdated layout would break. Any
- * smaller request is served wherever a replica is reachable.
+ * Whether a request with this quorum size needs the configuration lease. It does if its guarantee relies on
+ * intersecting other quorums, which an outdated layout would break. Any smaller request is served wherever a replica is
+ * reachable.
  */
 export function dependsOnConfig(size: number, { n, r, w }: ReplicaSizes): boolean {
   return size + Math.max(r, w) > n;

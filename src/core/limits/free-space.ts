@@ -59,8 +59,8 @@ export type WritePurpose = "client" | "repair";
 export type MaintenanceWrite = "upkeep";
 
 /**
- * The client writes that still pass when a disk or a quota is full: deletes, and the leases (locks, elections,
- * registrations) that consumers take before they delete.
+ * The client writes that still pass when a disk or a quota is full: deletes, and the leases that consumers take before
+ * they delete.
  */
 export type ReserveWrite = "delete" | "lease";
 
@@ -234,8 +234,8 @@ export class FreeSpace {
 
   /**
    * The free space that reopening the storage needs. LevelDB repeats the failed compaction as soon as it is open, so
-   * that must fit. Each reopening costs a new actor id (the node's name in version vectors), so if the disk fills
-   * again, the next one waits for more space than the last one had.
+   * that must fit. Each reopening costs a new actor id, so if the disk fills again, the next one waits for more space
+   * than the last one had.
    */
   get #reopenBytes(): number {
     const neededBytes = Math.max(

@@ -15,8 +15,7 @@ import {
 // member numbers its log entries by itself, so a position is valid only for one data directory. See
 // docs/design/009-changes.md.
 //
-// A mirror replicates a bucket to another cluster (site), and reads the log too. "Requires the feature" means that
-// earlier releases do not understand the field. `partitionSegments` is how many parts of a key decide its partition.
+// A mirror reads the log too. "Requires the feature" means that earlier releases do not understand the field.
 //
 // The layouts, with sizes in bytes. Texts (bucket, directory) and other variable fields follow their length.
 //

@@ -1,10 +1,7 @@
 import { DecodeError, type ByteReader, type ByteWriter } from "../encoding/codec.ts";
 import { isNodeId, type NodeId } from "../ids.ts";
 
-/**
- * Announces a coordinator-only node, which serves clients but stores no data, and its configuration version. Members
- * respond as they do to a heartbeat.
- */
+/** Announces a coordinator-only node and its configuration version. Members respond as they do to a heartbeat. */
 export interface CoordinatorHeartbeatMessage {
   /** Unique to one process; it is not reused after a restart. */
   readonly from: NodeId;

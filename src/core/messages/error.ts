@@ -4,7 +4,7 @@ import { fieldsOf } from "../encoding/json-fields.ts";
 import { isErrorCode, KvError, type ErrorData } from "../errors.ts";
 
 // JSON within messages between nodes. Mostly it is the error of a request that one node has forwarded to another, such
-// as a write to the replica that runs its key's writes (the sequencer).
+// as a write to its sequencer.
 
 /** Encodes an error for the peer that relays it to a client. `reason` is not part of the peer wire format. */
 export function errorBytes({ code, message, data }: KvError): Uint8Array {

@@ -42,8 +42,8 @@ export interface WatermarkState {
   /** The write fence: the node rejects client writes up to this timestamp. While it is out of sync, it reports none. */
   readonly fence: HlcTimestamp;
   /**
-   * The scrub (the full comparison of replicas) found all replicas equal up to this timestamp, in the partitions of
-   * which this node is first in the preference list.
+   * The scrub found all replicas equal up to this timestamp, in the partitions of which this node is first in the
+   * preference list.
    */
   readonly compared: HlcTimestamp;
   /** The local GC watermark: up to here, the node's disk has everything that any replica has, or a newer version. */
@@ -58,9 +58,8 @@ export interface WatermarkState {
 }
 
 /**
- * The oldest layout (assignment of partitions to members, numbered by epoch) that an operation may still use, on a
- * member or on a coordinator-only node that it serves. A rebalance waits for those operations to end (to "drain")
- * before it copies data. `cause` says whose operation that is:
+ * The oldest layout that an operation may still use, on a member or on a coordinator-only node that it serves. A
+ * rebalance waits for those operations to end (to "drain") before it copies data. `cause` says whose operation that is:
  *
  * - `requests`: the member's own.
  * - `coordinator`: that of the named coordinator-only node.

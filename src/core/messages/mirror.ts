@@ -17,8 +17,8 @@ import type { RecordKey } from "../record-key.ts";
 import { NO_RETRIES } from "../version/siblings/retried-writes.ts";
 import { encodeSiblings } from "../version/siblings/siblings-record.ts";
 
-// The messages with which one site (a cluster) pulls a mirrored bucket from another, over HTTP. See
-// docs/design/015-mirrors.md. A request is JSON, and so is a list of buckets. Any other response is:
+// The messages with which one site pulls a mirrored bucket from another, over HTTP. See docs/design/015-mirrors.md. A
+// request is JSON, and so is a list of buckets. Any other response is:
 //
 //     format, 1 | header length, 4 | the header's CRC-32, 4 | header: JSON | number of records, 4 | records
 //     each record: key length, 2 | key | record length, 4 | record

@@ -311,7 +311,7 @@ const REQUESTS = {
     buckets: bucketOfKey,
     waitsFor: diskIfLarge,
   }),
-  /** Hands a whole write to the key's sequencer, the replica that orders the writes of a `siblings` or `strong` key. */
+  /** Hands a whole write to the key's sequencer. */
   forward: row<Request<"forward", { readonly forward: SequencerRequest }>, SequencerResponse>({
     tag: 0x18,
     encode: (writer, { forward }) => encodeForward(writer, forward),
@@ -469,7 +469,7 @@ const REQUESTS = {
     buckets: "any",
     isQuery: true,
   }),
-  /** A step of a tree exchange, the comparison of two members' Merkle trees. Only members send it: no `isQuery`. */
+  /** A step of a tree exchange. Only members send it: no `isQuery`. */
   tree: row<Request<"tree", { readonly tree: TreeRequest }>, TreeResponse>({
     tag: 0x59,
     encode: (writer, { tree }) => encodeTreeRequest(writer, tree),
@@ -501,7 +501,7 @@ const REQUESTS = {
     isServedInAnyEpoch: true,
   }),
 
-  // Only from coordinator-only nodes, which serve clients but store no data.
+  // Only from coordinator-only nodes.
 
   "coordinator-heartbeat": row<
     Request<"coordinator-heartbeat", { readonly heartbeat: CoordinatorHeartbeatMessage }>,
@@ -517,7 +517,7 @@ const REQUESTS = {
     buckets: "none",
     isServedInAnyEpoch: true,
   }),
-  /** Hands over hints: the keys whose writes a replica has missed. */
+  /** Hands over hints. */
   missed: row<Request<"missed", { readonly missed: MissedWrites }>, "applied">({
     tag: 0x28,
     encode: (writer, { missed }) => encodeMissed(writer, missed),

@@ -35,8 +35,8 @@ import { encodeSized } from "./key-group.ts";
 // every response. What any other status means depends on the request, so the requester chooses the decoder.
 //
 // Three responses define further statuses in their own files: votes, configuration responses, and the results of a
-// sequencer, the replica to which a `siblings` or `strong` operation is forwarded. That explains the gaps in the
-// numbers below. A new status must differ from 0, 1, 2 and the other statuses of the same response.
+// sequencer. That explains the gaps in the numbers below. A new status must differ from 0, 1, 2 and the other statuses
+// of the same response.
 //
 // The layouts that are defined here, with sizes in bytes:
 //

@@ -4,8 +4,7 @@ import type { Condition } from "../version/strong/condition.ts";
 import { attemptOf, type Intent, type KeyText } from "../version/strong/intent.ts";
 import type { Claim } from "../version/strong/intent-list.ts";
 
-// The steps that a transaction's coordinator sends to the proposers of its keys. A key's proposer is the replica that
-// runs Paxos for it, and its register is its Paxos state.
+// The steps that a transaction's coordinator sends to the proposers of its keys.
 //
 // A transaction locks each key by placing an intent, which holds the staged write, in the key's register. One key is
 // the primary: the transaction commits at the moment when the intent on that key becomes a commit record. Then the

@@ -1,13 +1,12 @@
 import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { Handover, Mirror } from "./mirror.ts";
 
-// A mirror replicates a bucket asynchronously between two clusters, called sites, normally from a writable source to a
-// read-only target. Each site keeps a checkpoint: what it has received, its steps in a promotion, the lag, and a mark
-// by which the other site notices a restore.
+// Each site of a mirror keeps a checkpoint: what it has received, its steps in a promotion, the lag, and a mark by
+// which the other site notices a restore.
 
 /**
- * How far this site has received the change feed of a mirror's other site, the peer. The member that runs the mirror,
- * its worker, stores the checkpoint on a majority of the members, so that another one can take over.
+ * How far this site has received its peer's change feed. The member that runs the mirror, its worker, stores the
+ * checkpoint on a majority of the members, so that another one can take over.
  *
  * Invariant: `cursor` and `watermark` cover only records that are already durable on a majority of their replicas. So a
  * worker may resume from any checkpoint of the mirror's epoch, however old: it only receives some records twice.
@@ -21,7 +20,7 @@ import type { Handover, Mirror } from "./mirror.ts";
  */
 export interface Checkpoint {
   readonly mirrorId: string;
-  /** The mirror's epoch, which every promotion and reseed (a new copy) raises. Progress is valid only within it. */
+  /** The mirror's epoch. Progress is valid only within it. */
   readonly epoch: number;
   /** Counts the updates of this checkpoint, so the highest is the newest. */
   readonly sequence: number;
@@ -61,8 +60,8 @@ export interface Checkpoint {
   // Detection of a restore.
 
   /**
-   * A counter, unrelated to `watermark`, that grows with this site's progress, across epochs. The peer remembers it. If
-   * the peer has seen 7 and no member here has more than 3, this site was restored from older disks (`RestoreCheck`).
+   * A counter that grows with this site's progress, across epochs. The peer remembers it. If the peer has seen 7 and no
+   * member here has more than 3, this site was restored from older disks (`RestoreCheck`).
    */
   readonly mark?: number | undefined;
   /**

@@ -10,10 +10,9 @@ import { isExpired, type Version } from "../version/version.ts";
 import type { KeyedRecord } from "./site-messages.ts";
 import type { CollectedDeletes } from "./mirror.ts";
 
-// Compares the records of a mirror's two sites key by key. The sites are two clusters that replicate a bucket, and the
-// other one is the peer. `kv mirror verify` reports the differences. A reseed replaces one site's copy with the
-// other's, and `kv` first saves the keys that differ to a file. In a two-way mirror both sites accept writes, so the
-// site that keeps its copy also merges the other's changes into it (`reconcile`).
+// Compares the records of a mirror's two sites key by key. `kv mirror verify` reports the differences. Before a reseed,
+// `kv` saves the keys that differ to a file. In a two-way mirror both sites accept writes, so the site that keeps its
+// copy also merges the other's changes into it (`reconcile`).
 
 export interface RecordPair {
   readonly key: RecordKey;
@@ -73,7 +72,7 @@ interface ReconcileLimits {
   /** For each site, what {@link wasDeleted} needs to tell a key that it has deleted from one that never arrived. */
   readonly local: CollectedDeletes;
   readonly peer: CollectedDeletes;
-  /** This site's write fence: its replicas reject writes up to this timestamp, so that tombstones can be collected. */
+  /** This site's write fence. */
   readonly fence: HlcTimestamp;
 }
 

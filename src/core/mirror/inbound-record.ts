@@ -9,7 +9,7 @@ import { withChanges } from "../version/siblings/siblings.ts";
 import { staleSiblings, withOmitted } from "../version/stale-siblings.ts";
 import type { InboundFence } from "./mirror.ts";
 
-// Decides what a site stores of an `lww` or `siblings` record that arrives from the other site of its mirror, the peer.
+// Decides what a site stores of an `lww` or `siblings` record that arrives from its peer.
 //
 // This site has received what a quorum of the peer's replicas had up to a timestamp, the inbound fence. A version above
 // the fence is simply merged. A version up to the fence of which this site has no trace is one of two things:

@@ -14,8 +14,8 @@ import { isExpired } from "../version/version.ts";
 // node: whether the bucket can be read and written, and which of its tombstones can be collected. `transitions.ts` has
 // the changes of state. See docs/design/015-mirrors.md.
 //
-// A GC watermark is the timestamp up to which tombstones may be collected. A sending site also keeps each tombstone
-// until its peer has it. If they take too much space, the site detaches: it gives up on the peer and collects them.
+// A sending site keeps each tombstone until its peer has it. If they take too much space, the site detaches: it gives
+// up on the peer and collects them.
 
 export type MirrorRole = "source" | "target" | "two-way";
 
@@ -197,10 +197,10 @@ export function isWritable(mirror: Mirror | undefined): boolean {
 }
 
 /**
- * Whether the record has a lease (a `strong` value with a TTL) that has expired by the clock, and that this read-only
- * site must therefore hide. On a writable site a lease stays visible until its tombstone is written. A target cannot
- * write one, and its source may be down, so the lease would be visible for ever. Hiding stores nothing, so after a
- * promotion the lease still lasts until it has also expired by the replicas' monotonic timers.
+ * Whether the record has a lease that has expired by the clock, and that this read-only site must therefore hide. On a
+ * writable site a lease stays visible until its tombstone is written. A target cannot write one, and its source may be
+ * down, so the lease would be visible for ever. Hiding stores nothing, so after a promotion the lease still lasts until
+ * it has also expired by the replicas' monotonic timers.
  */
 export function hidesExpiredLease(
   mirror: Mirror | undefined,

@@ -3,9 +3,7 @@ import { restoreProblem } from "./restore.ts";
 
 // Explains to an operator why a mirror does not replicate, and which commands fix that.
 //
-// A mirror replicates a bucket between two clusters, the sites: from a writable `source` to a read-only `target`, or
-// `two-way`. `local` is this site's state of the mirror, and `peer` the other site's. A promotion makes the target the
-// source. A reseed replaces a site's keys with a new copy from the other site. Two phases matter here:
+// `local` is this site's state of the mirror, and `peer` the other site's. Two phases matter here:
 //
 // - `joining`: the site is asking the other one for a new copy.
 // - `diverged`: the site may have writes that the other one lacks, and is read-only until it is reseeded.

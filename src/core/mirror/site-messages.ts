@@ -5,9 +5,8 @@ import type { KvRecord } from "../version/record.ts";
 import type { Checkpoint } from "./checkpoint.ts";
 import type { Mirror, MirrorRole } from "./mirror.ts";
 
-// A mirror replicates a bucket asynchronously between two clusters, its sites. These are the requests that one site
-// sends to the other, its peer, and their responses. All of them only read: a site polls its peer's state and pulls its
-// records. `core/messages/mirror.ts` encodes them.
+// The requests that a mirror's site sends to its peer, and their responses. All of them only read: a site polls its
+// peer's state and pulls its records. `core/messages/mirror.ts` encodes them.
 
 export interface SiteRequest {
   /**
@@ -45,8 +44,8 @@ export interface SiteState {
   readonly properties: BucketProperties;
   readonly wallMs: number;
   /**
-   * At least the site's clock, its write fence (up to which replicas reject client writes) and `mirror.timestampFloor`.
-   * When the peer takes over, it derives from this the lowest timestamp for its own writes (`floorAbove`).
+   * At least the site's clock, its write fence and `mirror.timestampFloor`. When the peer takes over, it derives from
+   * this the lowest timestamp for its own writes (`floorAbove`).
    */
   readonly timestamp: HlcTimestamp;
   readonly checkpoint: Checkpoint;

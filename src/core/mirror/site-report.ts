@@ -3,8 +3,7 @@ import type { BucketName } from "../ids.ts";
 import { generationOf } from "../buckets/removals.ts";
 import { isWritable, mirrorOf, type Mirror, type MirrorConfig } from "./mirror.ts";
 
-// The node's side of client failover. A mirror replicates a bucket between two clusters, called sites. Normally the
-// source accepts writes and the target is read-only, until a promotion makes the target the source.
+// The node's side of client failover.
 //
 // The client requests a `SiteReport` from each site to find the one that accepts the bucket's writes. It then names
 // that site's mirror and epoch in a header of its requests. A site rejects them if it has become read-only, or if it
@@ -29,7 +28,7 @@ type SiteConfig = MirrorConfig &
 
 /**
  * One site's state of a mirror, as far as clients need it. Each site has its own `id`, and `peerId` is the other's.
- * `epoch` grows with every promotion, and whenever a site's copy is replaced (a reseed).
+ * `epoch` grows with every promotion and reseed.
  */
 export type MirrorHalf = Pick<Mirror, "id" | "peerId" | "peerSite" | "role" | "epoch"> & {
   readonly writable: boolean;

@@ -1,13 +1,11 @@
 import type { MirrorPhase, MirrorRole } from "./mirror.ts";
 import type { PropertyDifference } from "./properties.ts";
 
-// The JSON types of the operator's API for mirrors, which replicate a bucket between two clusters (this site and its
-// peer): the status, and the actions of `kv mirror`.
+// The JSON types of the operator's API for mirrors: the status, and the actions of `kv mirror`.
 //
-// Each site stores its own half of a mirror. A promotion makes the read-only target the source. A reseed replaces one
-// site's copy with its peer's. Both raise the epoch, and records flow only between sites of the same epoch. A site is
-// detached once it stops keeping tombstones for its peer. It is diverged if it may have writes that its peer lacks, and
-// is then read-only until it is reseeded.
+// Each site stores its own half of a mirror. Promotions and reseeds raise the mirror's epoch, and records flow only
+// between sites of the same epoch. A site is detached once it stops keeping tombstones for its peer. It is diverged if
+// it may have writes that its peer lacks, and is then read-only until it is reseeded.
 
 /** One site's view of a mirror. It is the JSON of `/v1/mirrors/{bucket}`. */
 export interface MirrorStatus {

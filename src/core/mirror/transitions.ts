@@ -10,10 +10,9 @@ import {
 } from "./mirror.ts";
 import type { SiteState } from "./site-messages.ts";
 
-// A mirror replicates a bucket between two clusters, the sites: from a source to a read-only target, or two-way.
+// Three rules keep a mirror's sites consistent:
 //
-// - A promotion makes the target the source. A reseed replaces a site's copy with a new one from the other site.
-// - Each promotion and reseed raises the epoch. Records flow only between sites of the same epoch.
+// - Each promotion and reseed raises the mirror's epoch. Records flow only between sites of the same epoch.
 // - A receiving site drops mirrored records with a timestamp up to its inbound fence, so that a late copy of a deleted
 //   value cannot bring it back. The fence has settled once all of the site's replicas are equal up to it, and the site
 //   collects tombstones only up to a settled fence.

@@ -27,9 +27,6 @@ interface FeatureSpec {
 /**
  * Every kind of message and record that some earlier release does not support. Senders consult this table. Receivers
  * accept whatever they can read, even before they know that the upgrade is finalised.
- *
- * Terms in the table: a key's sequencer is the replica that orders its writes, to which coordinators forward them. A
- * register is the Paxos state of a `strong` key. A mirror replicates a bucket between two clusters, its sites.
  */
 export const FEATURES = {
   /** Listings of only live keys, and lookups of specific keys: `messages/list.ts`. */

@@ -67,7 +67,7 @@ export class SessionTokens {
   }
 
   /**
-   * @param mirror set if the request's bucket is replicated to or from another cluster
+   * @param mirror set if the request's bucket is mirrored
    * @throws KvError `session-invalid`
    */
   parse(token: string, mirror?: Mirror): Session {
@@ -83,9 +83,9 @@ export class SessionTokens {
   }
 
   /**
-   * The session of a token from a mirror's peer (the other cluster that replicates a bucket), so that a session
-   * survives a failover. This cluster cannot verify that signature, so `Session.handedOver` drops the token's
-   * timestamps. A forged token can then only make its own reads query more replicas.
+   * The session of a token from a mirror's peer, so that a session survives a failover. This cluster cannot verify that
+   * signature, so `Session.handedOver` drops the token's timestamps. A forged token can then only make its own reads
+   * query more replicas.
    *
    * @returns undefined if the token must be verified as one of this cluster
    * @throws DecodeError

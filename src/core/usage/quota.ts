@@ -9,8 +9,8 @@ import { isLease } from "../version/strong/lease.ts";
 
 // The arithmetic of bucket quotas: what a record counts for, and how a bucket's size is estimated. Each member keeps a
 // sum per partition (`node/maintenance/usage/quota-counter.ts`), and a coordinator combines the members' sums. A full bucket
-// rejects writes that add bytes, except for a small allowance of leases (the keys of locks, elections and
-// registrations), because a client may have to take a lock before it can delete.
+// rejects writes that add bytes, except for a small allowance of leases, because a client may have to take a lock
+// before it can delete.
 
 /** A bucket's size is estimated only from at least this many partitions. */
 const SAMPLE_PARTITIONS_MIN = 4;

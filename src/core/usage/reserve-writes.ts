@@ -12,8 +12,7 @@ import type { Content, Version } from "../version/version.ts";
 import { stagedIn } from "../version/strong/intent-list.ts";
 
 // Which writes are still accepted when a disk or a bucket's quota is full. Clients must be able to free space, so
-// deletes pass. So do small leases (locks, elections and registrations), because a consumer may have to take a lock
-// before it can delete.
+// deletes pass. So do small leases, because a consumer may have to take a lock before it can delete.
 
 /** The parts of a client's write that decide whether it passes. A delete has neither `content` nor `update`. */
 export interface RequestedWrite {

@@ -1,10 +1,7 @@
 import type { HlcTimestamp } from "../hlc.ts";
 import type { ActorId } from "../ids.ts";
 
-/**
- * Identifies one version of a key: the actor that created it, and its timestamp by that actor's clock. An actor is a
- * writer's identity; see docs/glossary.md.
- */
+/** Identifies one version of a key: the actor that created it, and its timestamp by that actor's clock. */
 export interface Dot {
   readonly actor: ActorId;
   readonly timestamp: HlcTimestamp;

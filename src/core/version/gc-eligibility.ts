@@ -56,9 +56,9 @@ function changesAfter(record: SiblingsRecord, clusterWatermark: HlcTimestamp): b
 }
 
 /**
- * Whether a transaction or a proposer still relies on the register. An intent is the lock of a transaction, which may
- * still commit. And an acceptor must not forget a Paxos promise, unless the write fence replaces it: all ballots up to
- * the fence are rejected anyway.
+ * Whether a transaction or a proposer still relies on the register. An intent's transaction may still commit. And an
+ * acceptor must not forget a Paxos promise, unless the write fence replaces it: all ballots up to the fence are
+ * rejected anyway.
  */
 function isReserved(record: StrongRecord, clusterWatermark: HlcTimestamp): boolean {
   return record.intents.length > 0 || timestampOfBallot(record.promised) > clusterWatermark;

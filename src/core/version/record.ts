@@ -75,9 +75,8 @@ export function decodeRecord(
 }
 
 /**
- * The digest has the version's flags, timestamp and actor (its creator), which identify it exactly, and the record's
- * checksum for the rest, such as the recent write ids. Two records of one version that differ there collide once in
- * 2^32 cases.
+ * The digest has the version's flags, timestamp and actor, which identify it exactly, and the record's checksum for the
+ * rest, such as the recent write ids. Two records of one version that differ there collide once in 2^32 cases.
  */
 export function digestOf(record: KvRecord | undefined): Digest {
   if (record === undefined) return NO_RECORD;
@@ -106,7 +105,7 @@ export function decodeVerified(bytes: Uint8Array): KvRecord {
   const format = reader.u8();
   const mode = reader.u8();
   if (format === FORMAT && isSiblingsMode(mode)) return decodeSiblings(bytes, reader);
-  // A register has its own mode byte if it also stores a counter's increments, or an intent (a transaction's lock).
+  // A register has its own mode byte if it also stores a counter's increments, or an intent.
   const isRegister = mode === MODE_STRONG || mode === MODE_COUNTER || mode === MODE_INTENT;
   if (format === FORMAT && isRegister) return decodeStrong(bytes, reader);
   const formatKnown = format === FORMAT || format === FORMAT_WITHOUT_RECENT;

@@ -6,13 +6,11 @@ import type { Sibling } from "./siblings/sibling.ts";
 import type { ActorEntry, SiblingsRecord } from "./siblings/siblings-record.ts";
 import { withChanges, mergeEntries } from "./siblings/siblings.ts";
 
-// Keeps an old copy of a `siblings` record from resurrecting a superseded value, during a resync or from a mirror (a
-// copy of the bucket in another cluster).
+// Keeps an old copy of a `siblings` record from resurrecting a superseded value, during a resync or from a mirror.
 //
-// The record is a dotted version vector set, with one entry for each actor (the identity under which a node writes).
-// An entry has the actor's current versions (`siblings`), and the timestamp up to which its versions are superseded
-// (`discarded`). If the write at 60 supersedes the version at 50, `discarded` is 50, and `supersededAt` is 60. A
-// version is identified by its dot: its actor and timestamp. A value is a version that is not a tombstone.
+// The record is a dotted version vector set, with one entry for each actor. An entry has the actor's current versions
+// (`siblings`), and the timestamp up to which its versions are superseded (`discarded`). If the write at 60 supersedes
+// the version at 50, `discarded` is 50, and `supersededAt` is 60. A value is a version that is not a tombstone.
 //
 // So an entry normally proves that a version is superseded, but garbage collection prunes entries without versions.
 // Suppose that B superseded A, the entry of A has been pruned, and n3's disk is then restored from a snapshot that has

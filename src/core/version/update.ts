@@ -20,7 +20,7 @@ export interface Increment {
   readonly max?: number | undefined;
   /**
    * A retry must not be counted twice, so it is applied only if an earlier attempt can be ruled out. `unmarked`: the
-   * client chose the write id (the idempotency key) but sent no attempt number, so this may be a retry.
+   * client chose the write id but sent no attempt number, so this may be a retry.
    */
   readonly attempt: "first" | "retry" | "unmarked";
   /**

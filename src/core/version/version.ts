@@ -28,8 +28,8 @@ export interface VersionIdentity {
 }
 
 /**
- * One write of one key. The pair of actor (the identity of the node that created it) and timestamp is unique, and is
- * called its dot. `content` is undefined in a tombstone.
+ * One write of one key. The pair of actor and timestamp is unique, and is called its dot. `content` is undefined in a
+ * tombstone.
  */
 export interface Version extends VersionIdentity {
   readonly actor: ActorId;

@@ -70,8 +70,8 @@ function isAlive(version: Version, clock: HlcTimestamp): boolean {
 }
 
 /**
- * Whether readers treat the version as expired. The exception is a lease (a lock with a TTL) that a client requested as
- * exclusive. The wall clock does not end it, so it is live until its tombstone is written.
+ * Whether readers treat the version as expired. The exception is a lease that a client requested as exclusive. The wall
+ * clock does not end it, so it is live until its tombstone is written.
  */
 export function isHidden(version: Version, clock: HlcTimestamp): boolean {
   return isExpired(version, clock) && kindOfLease(version.lease) !== "requested";

@@ -8,8 +8,8 @@ import { ttlMsOf, type Content, type Version } from "./version.ts";
 export type WriteIdHash = string & { readonly __brand: "WriteIdHash" };
 
 /**
- * Identifies a write, so that a retry of it is recognised: its write id (the idempotency key), and the two hashes that
- * records keep of it in their list of recent writes.
+ * Identifies a write, so that a retry of it is recognised: its write id, and the two hashes that records keep of it in
+ * their list of recent writes.
  */
 export interface WriteIdentity {
   readonly writeId: WriteId;

@@ -5,9 +5,9 @@ import { newestOf, type ActorEntry, type SiblingsRecord } from "./siblings-recor
 export const SUPERSEDED_ACTORS_MAX = 32;
 
 /**
- * The causal context that a read of a `siblings` record returns. It lists every actor (writer identity) that has a
- * version, but only the 32 most recently superseded of the others. Each crash of a node adds an actor, and the context
- * must fit into a header even while garbage collection cannot prune them.
+ * The causal context that a read of a `siblings` record returns. It lists every actor that has a version, but only the
+ * 32 most recently superseded of the others. Each crash of a node adds an actor, and the context must fit into a header
+ * even while garbage collection cannot prune them.
  *
  * Omitting an actor is safe: a smaller context discards less, never more, and the record keeps the actor's entry. The
  * omission matters only if the replica that applies this client's next write has missed all those actors' writes. With

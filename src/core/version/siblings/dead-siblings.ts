@@ -3,7 +3,7 @@ import type { ActorEntry } from "./siblings-record.ts";
 
 /**
  * Removes dead (deleted or expired) versions from the entries of a `siblings` record, as if a write had superseded them
- * without adding a version. Each entry has the versions of one actor (writer identity), oldest first.
+ * without adding a version. Each entry has the versions of one actor, oldest first.
  *
  * Discarding is recorded as a single timestamp per actor (`ActorEntry.discarded`), which covers all of that actor's
  * earlier versions. So only the dead versions at the start of an entry can be discarded. If A at 10 is live and B at 11

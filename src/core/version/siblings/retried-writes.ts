@@ -7,10 +7,7 @@ import { ACTOR_BYTES } from "../../causal/causal-context.ts";
 import type { ActorId } from "../../ids.ts";
 import type { Dot } from "../dot.ts";
 
-/**
- * Says which version of a retried write counts; see {@link RetriedWrites}. A dot names a version by its timestamp and
- * its actor, the writer that created it.
- */
+/** Says which version of a retried write counts; see {@link RetriedWrites}. */
 interface Mark extends Dot {
   readonly idHash: WriteIdHash;
 }

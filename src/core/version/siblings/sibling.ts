@@ -25,8 +25,8 @@ const FIXED_BYTES = 1 + TIMESTAMP_BYTES + 4;
  *
  *     flags | timestamp, 8 | expiry, 8? | write id | content type? | content encoding? | value: length 4, bytes?
  *
- * Numbers are sizes in bytes, and the flags say which fields with `?` are present. The actor (the writer's identity) is
- * not repeated here, because the record groups its siblings by actor.
+ * Numbers are sizes in bytes, and the flags say which fields with `?` are present. The actor is not repeated here,
+ * because the record groups its siblings by actor.
  */
 export class Sibling {
   readonly actor: ActorId;

@@ -18,7 +18,7 @@ import {
 } from "../record-format.ts";
 import { decodeRetried, encodeRetried, NO_RETRIES, type RetriedWrites } from "./retried-writes.ts";
 
-/** A row of the dotted version vector: what a record knows of one actor, the identity under which a node writes. */
+/** A row of the dotted version vector: what a record knows of one actor. */
 export interface ActorEntry {
   readonly actor: ActorId;
   /** This actor's versions up to this timestamp are superseded, whether or not they were ever stored here. */
@@ -66,9 +66,8 @@ export class SiblingsRecord {
    */
   readonly retried: RetriedWrites;
   /**
-   * A GC watermark of this cluster: a timestamp up to which every replica has all writes. Entries that were superseded
-   * by then are left out, also from every merge with this record. undefined if the record is not prunable: its entries
-   * have no `supersededAt`.
+   * A GC watermark of this cluster. Entries that were superseded by then are left out, also from every merge with this
+   * record. undefined if the record is not prunable: its entries have no `supersededAt`.
    */
   readonly prunedUpTo: HlcTimestamp | undefined;
 

@@ -24,17 +24,15 @@ import {
 // The two operations on the record of a `siblings` key: `supersede` applies a client's write, and `mergeSiblings`
 // merges the records of two replicas. Concurrent versions stay until a write that has seen them supersedes them.
 //
-// A record has one entry per actor (the identity under which a node creates versions): that actor's versions, and the
-// timestamp up to which its earlier ones are `discarded`. Say that n1 writes A at 10. A client reads A, and writes B
-// through n2 at 20. The record is then:
+// A record has one entry per actor: that actor's versions, and the timestamp up to which its earlier ones are
+// `discarded`. Say that n1 writes A at 10. A client reads A, and writes B through n2 at 20. The record is then:
 //
 //     n1: discarded 10, no versions
 //     n2: B at 20
 //
 // The entry of n1 keeps a stale replica from bringing A back. Its `supersededAt` is when it lost its last version: 20.
-// The cluster's GC watermark is the time up to which every replica has every write. Once that reaches 20, no stale
-// replica is left, and `encodeSiblings` prunes (omits) the entry. Only the newer, "prunable" record format stores
-// `supersededAt`, and the watermark that was applied as `prunedUpTo`.
+// Once the cluster GC watermark reaches 20, no stale replica is left, and `encodeSiblings` prunes (omits) the entry.
+// Only the newer, "prunable" record format stores `supersededAt`, and the watermark that was applied as `prunedUpTo`.
 //
 // Two lists make retries idempotent. `recent` has the ids of the latest writes. But a retry may miss an attempt that
 // reached only a failed replica, and create a second version. It then marks its own, in `retried`, as the one that
@@ -80,9 +78,9 @@ export interface SupersedingWrite {
 }
 
 /**
- * Adds a version that supersedes exactly those in its causal context (the versions that its writer has read), and drops
- * those that are deleted or expired at `clock`. Its timestamp must be above everything that the record and the context
- * know of its actor, so that a dot (actor and timestamp) is never reused.
+ * Adds a version that supersedes exactly those in its causal context, and drops those that are deleted or expired at
+ * `clock`. Its timestamp must be above everything that the record and the context know of its actor, so that a dot is
+ * never reused.
  *
  * A delete that leaves other values only removes what its writer has seen, and adds no version. A tombstone is kept
  * only for a key with no values left, so that reads can report the delete.

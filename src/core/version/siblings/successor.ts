@@ -9,12 +9,11 @@ import { supersede, survivors, type SupersedingWrite } from "./siblings.ts";
 import type { ActorEntry, SiblingsRecord } from "./siblings-record.ts";
 import type { Version } from "../version.ts";
 
-// The rules by which the sequencer of a `siblings` key (the replica that orders its writes) turns a client's write into
-// the key's next record: its timestamp, the limits on siblings, and the causal context for the response.
+// The rules by which the sequencer of a `siblings` key turns a client's write into the key's next record: its
+// timestamp, the limits on siblings, and the causal context for the response.
 //
-// An actor is the identity under which a node creates versions. A node gets a new one after each crash. A record is a
-// version vector with one entry per actor, which holds that actor's remaining versions. `record.siblings` lists them
-// all, tombstones and expired values included.
+// A node gets a new actor after each crash. A record is a version vector with one entry per actor, which holds that
+// actor's remaining versions. `record.siblings` lists them all, tombstones and expired values included.
 
 /** Limit on the total size of a key's siblings, as known to the sequencer of a new one. */
 const SIBLINGS_BYTES_MAX = 4 * 1024 * 1024;

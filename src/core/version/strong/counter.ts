@@ -139,9 +139,8 @@ function verdictOnUnconfirmed(
 }
 
 /**
- * Release 0.7.0 keeps no histories, so the window works alone until the upgrade from it is finalised (can no longer be
- * rolled back). It then pins each entry that a retry applied: it keeps it beyond the last 1,024, in case the delayed
- * first attempt still arrives.
+ * Release 0.7.0 keeps no histories, so the window works alone until the upgrade from it is finalised. It then pins each
+ * entry that a retry applied: it keeps it beyond the last 1,024, in case the delayed first attempt still arrives.
  */
 function verdictWithoutHistories(window: IncrementWindow, increment: Increment): WindowVerdict {
   // A proposer that learned of the finalisation earlier may have evicted a retry into the histories. This node cannot

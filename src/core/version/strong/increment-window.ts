@@ -86,7 +86,7 @@ export interface WindowLimits {
   readonly entriesMax: number;
   /** No attempt of an increment with this timestamp or an earlier one is expected any more. */
   readonly agedUpTo: HlcTimestamp;
-  /** The cluster's mode: true once the upgrade is finalised (cannot be rolled back), so that all keep histories. */
+  /** The cluster's mode: true once the upgrade is finalised, so that all keep histories. */
   readonly hasHistory?: boolean | undefined;
 }
 

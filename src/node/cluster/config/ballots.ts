@@ -156,9 +156,8 @@ function isPreempted({ ask, ballot }: BallotRequest, promised: ConfigBallot): bo
 }
 
 /**
- * A node may use a configuration only under a lease: a majority's recent confirmation that there is no newer one. With
- * one or two voters it needs no confirmation, because no change can bypass it. An accepted proposal may become decided
- * and end that exemption, so the lease must know the proposed voters.
+ * With one or two voters, the configuration lease needs no confirmation, because no change can bypass this node. An
+ * accepted proposal may become decided and end that exemption, so the lease must know the proposed voters.
  */
 function reportAccepted(
   { accepted, version }: AcceptorState,

@@ -68,9 +68,9 @@ interface BucketPurgerModules extends ClusterModules {
  *    released the name. Once it knows of the removal, `admits` refuses records of buckets that are not in its
  *    configuration. And each deletion checks at its commit that the name has not been reused meanwhile.
  *
- * A salvage (the recovery of a corrupt database) can keep a new bucket's records but lose the configuration. They would
- * then look old, so `hasClusterConfig` and `awaitsOperator` hold back the purge after a removal, and `isSalvaged` the
- * one in `prepareFor`. The resync drops old records instead. See docs/design/002-buckets.md.
+ * A salvage can keep a new bucket's records but lose the configuration. They would then look old, so `hasClusterConfig`
+ * and `awaitsOperator` hold back the purge after a removal, and `isSalvaged` the one in `prepareFor`. The resync drops
+ * old records instead. See docs/design/002-buckets.md.
  */
 export class BucketPurger extends Worker {
   readonly #modules: BucketPurgerModules;

@@ -52,9 +52,8 @@ interface ConfigChangesModules {
  * The entry point for changes of the cluster configuration (buckets and members), which it runs one at a time. Normally
  * it only queues them for {@link MajorityChanges}, which decides each by Paxos.
  *
- * Paxos needs voters, the members that the configuration lists as acceptors. A cluster gets those in the change that
- * first finalises it, which means that it commits to the formats of its release. For that change, and in a cluster that
- * was last finalised before release 0.3.0, this class runs a simpler protocol that needs every member.
+ * Paxos needs voters. A cluster gets those in the change that first finalises it. For that change, and in a cluster
+ * that was last finalised before release 0.3.0, this class runs a simpler protocol that needs every member.
  *
  * One member, the configuration leader, orders all changes. It reads the configuration of every other member, applies
  * the change to the newest, and succeeds when all have stored the result. An acknowledged version is thus on every

@@ -37,8 +37,7 @@ interface ConfigManagerModules extends BaseModules {
  * - Its `--peers` list seems to name only former members (`#isPeerListOutdated`, see `onLaterEpoch`).
  * - It has left the cluster (`isMember`).
  *
- * The configuration's version counts all changes. Its layout (the members and their partitions) has a separate counter,
- * the epoch.
+ * The configuration's version counts all changes. Its layout has a separate counter, the epoch.
  */
 export class ConfigManager {
   /**

@@ -33,8 +33,7 @@ interface FinaliserModules extends BaseModules {
 
 /**
  * Finalises an upgrade automatically, `finaliseAfterMs` after the last member started running the new release.
- * Finalisation enables the new storage formats, and so ends the rollback window. A new cluster is finalised as soon as
- * all members are connected; that also generates its cluster identity, a random id.
+ * A new cluster is finalised as soon as all members are connected; that also generates its cluster identity.
  */
 export class Finaliser extends Worker {
   readonly #options: FinaliserOptions;

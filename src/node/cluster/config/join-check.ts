@@ -31,8 +31,8 @@ interface JoinRejection {
  * Checks that joining nodes match the operator's description. A wrong zone could put all replicas of a key in one zone,
  * and a wrong address would block the rebalance forever.
  *
- * The plan is the operator's list of nodes that join or leave. The check runs after the plan has been stored, because
- * only then does this node connect to the joining ones. A full member is one from before the current rebalance.
+ * The check runs after the plan has been stored, because only then does this node connect to the joining ones. A full
+ * member is one from before the current rebalance.
  */
 export class JoinCheck {
   readonly #modules: JoinCheckModules;

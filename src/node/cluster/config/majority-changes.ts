@@ -73,9 +73,8 @@ interface Votes {
 
 /**
  * The Paxos proposer for cluster configurations; any member can run it. Each version is one instance of single-decree
- * Paxos, whose acceptors (`Ballots`) are the voters of the version before it. There is no log and no leader. Voters are
- * the members that have a vote. A vote belongs to a member's data directory, because a node that loses its disk loses
- * its promises.
+ * Paxos, whose acceptors (`Ballots`) are the voters of the version before it. There is no log and no leader. A vote
+ * belongs to a member's data directory, because a node that loses its disk loses its promises.
  *
  * Invariant 1: each version number has at most one configuration. Suppose that n1 and n2 accept n1's version 8, and n1
  * crashes before it tells anyone that it is decided. If n3 now decided its own version 8 with n2, the members could
@@ -84,11 +83,10 @@ interface Votes {
  * change as version 9.
  *
  * Invariant 2: a version is proposed only when the one before it is in effect, which means that every node has it or
- * has lost its configuration lease, a majority's recent confirmation that its configuration is current. So nodes that
- * coordinate requests are at most one version apart. Safe changes rely on that. With N=3, each step of (R=1, W=3) to
- * (R=2, W=3) to (R=2, W=2) is safe. But a partitioned node two versions behind would still read with R=1, and miss
- * writes that others acknowledge with W=2. The stages of a rebalance work in the same way. A change also returns only
- * once its own version is in effect.
+ * has lost its configuration lease. So nodes that coordinate requests are at most one version apart. Safe changes rely
+ * on that. With N=3, each step of (R=1, W=3) to (R=2, W=3) to (R=2, W=2) is safe. But a partitioned node two versions
+ * behind would still read with R=1, and miss writes that others acknowledge with W=2. The stages of a rebalance work in
+ * the same way. A change also returns only once its own version is in effect.
  *
  * See docs/design/002-buckets.md.
  */
@@ -285,8 +283,8 @@ export class MajorityChanges {
     const { voters = new Map<NodeId, string>(), layout } = clusterConfig;
     const absent = layout.members.filter(({ id }) => !responses.has(id));
     const votes = [...responses].filter(([id, vote]) => isVoter(clusterConfig, id, vote));
-    // Coordinator-only nodes, which store no data and do not vote, hold leases too. A voter omits `coordinatorsQuietMs`
-    // if none of them can still have a lease from it on an earlier configuration.
+    // Coordinator-only nodes, which do not vote, hold leases too. A voter omits `coordinatorsQuietMs` if none of them
+    // can still have a lease from it on an earlier configuration.
     const hasNoCoordinators = votes.every(
       ([, { coordinatorsQuietMs }]) => coordinatorsQuietMs === undefined,
     );

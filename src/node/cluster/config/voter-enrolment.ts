@@ -54,8 +54,8 @@ export class VoterEnrolment extends Worker {
     const { changes, configManager, isUp, self, store } = this.#modules;
     const { layout, votedSince, voters } = configManager.current;
     const { directory } = store;
-    // Voters are first recorded when the cluster is finalised, which rules out a rollback to an earlier release. A node
-    // that is behind may have an outdated configuration. A directory that has lost data must get its new id first.
+    // Voters are first recorded when the cluster is finalised. A node that is behind may have an outdated
+    // configuration. A directory that has lost data must get its new id first.
     if (voters === undefined || configManager.isBehind || directory.isAwaitingNewId)
       return undefined;
     if (this.#modules.ownership.resync.probation.isActive) return undefined;

@@ -78,8 +78,8 @@ export class ClockGuard {
     const offsets = this.#offsets();
     const { clockOffsetMaxMs, role } = this.#options;
     const disagreeing = disagreeingClocks(offsets, {
-      // `members` has only the peers, so a member adds itself. A coordinator-only node, which stores no data, is not a
-      // member, and its clock does not count towards the majority.
+      // `members` has only the peers, so a member adds itself. A coordinator-only node is not a member, and its clock
+      // does not count towards the majority.
       members: members.size + (role === "member" ? 1 : 0),
       clockOffsetMaxMs,
     });

@@ -9,11 +9,10 @@ import type { MonitoredModules } from "./liveness-monitor.ts";
 //
 // Invariant: once a change of the configuration is reported as in effect, no node holds a lease on an earlier one.
 //
-// A majority of the voters (the members that vote on changes) can decide a change while other nodes are partitioned
-// from it, and quorums of different configurations need not overlap. Take five members, and a key on n3, n4 and n5 with
-// R=2 and W=2. A partition separates n4 and n5 from the rest. The majority changes W to 3, and then R to 1. Without a
-// lease, n5 still uses W=2, and acknowledges a write that only n4 and n5 store. n1 reads from n3 alone, and misses that
-// write.
+// A majority of the voters can decide a change while other nodes are partitioned from it, and quorums of different
+// configurations need not overlap. Take five members, and a key on n3, n4 and n5 with R=2 and W=2. A partition
+// separates n4 and n5 from the rest. The majority changes W to 3, and then R to 1. Without a lease, n5 still uses W=2,
+// and acknowledges a write that only n4 and n5 store. n1 reads from n3 alone, and misses that write.
 //
 // So a node's lease ends 8 s (`LEASE_MS`) after it sent the heartbeats by which a majority of the voters last confirmed
 // that there is no newer configuration. A voter that has the new configuration no longer confirms the old one, and any

@@ -36,8 +36,8 @@ export class ConfigurationPropagation {
   checkInEffect(): boolean {
     const { clusterConfig, lease } = this.#modules;
     const { version, voters } = clusterConfig();
-    // Voters are the members whose majority decides changes and confirms leases. Until the configuration lists them
-    // there are no leases, so every member must confirm the version each time.
+    // Until the configuration lists voters there are no configuration leases, so every member must confirm the version
+    // each time.
     if (voters === undefined) return this.#areAllMembersUpToDate();
     if (
       version > this.#versionInEffect &&

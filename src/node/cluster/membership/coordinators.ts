@@ -35,7 +35,7 @@ interface LeaseHolder {
 
 /** The operations that a coordinator-only node may be running. */
 interface KnownOperations {
-  /** The oldest epoch (version of the partition layout) that they use; 0 if it is unknown. */
+  /** The oldest epoch that they use; 0 if it is unknown. */
   readonly oldestEpoch: number;
   /** The same for the version of the configuration. */
   readonly oldestVersion: number;
@@ -64,8 +64,8 @@ interface CoordinatorsModules extends ClusterModules {
 
 /**
  * Tracks the coordinator-only nodes that send heartbeats to this member. Like any node, they coordinate only under a
- * lease that a majority confirms (see `ConfigLease`). But the cluster configuration does not list them, so only the
- * members that confirmed a lease know that it exists.
+ * configuration lease. But the cluster configuration does not list them, so only the members that confirmed a lease
+ * know that it exists.
  *
  * Invariant: while a lease that this member confirmed on an earlier configuration may be valid, this member reports so
  * (`areLagging`), even across a restart. Otherwise: n1 and n2 confirm the lease of c1, and a partition cuts c1 off. All

@@ -37,7 +37,7 @@ interface Stopping {
  * Sends heartbeats to all other members, and responds to theirs. Heartbeats do more than show liveness. A request says
  * what its sender remembers of the receiver's data directory, which reveals a lost or rolled-back disk. A response
  * carries the clock, the GC watermarks and the configuration version. That version extends the requester's
- * configuration lease: a node serves only while a majority has recently confirmed that its configuration is current.
+ * configuration lease.
  *
  * `HeartbeatSender` has the timers. `IdleMode` lowers their rate while there are no requests and no state changes.
  */

@@ -49,9 +49,6 @@ export interface PeerTableModules extends ClusterModules {
 /**
  * What this node knows about one peer: its latest heartbeat response, its clock, its failure detector, and when each of
  * the two last extended the other's configuration lease. `Membership` updates it, and its parts decide from it.
- *
- * A node may coordinate requests only while it has that lease: a majority has recently confirmed, in heartbeat
- * responses, that it knows no newer cluster configuration.
  */
 export class KnownMember {
   detector: FailureDetector;

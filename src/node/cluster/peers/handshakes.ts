@@ -45,7 +45,7 @@ export class Handshakes {
       features: Object.keys(FEATURES),
       // When an earlier release last used this data directory.
       since: directory.releaseSinceMs,
-      // The cluster's identity. It has none until it is finalised, which ends the option of a downgrade.
+      // The cluster's identity. It has none until it is finalised.
       identity: configManager.current.finalisation?.identity,
       directoryId: directory.state.directoryId,
       acceptsDataLoss: this.#modules.resync.consent.isSet,

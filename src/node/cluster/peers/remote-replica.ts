@@ -150,7 +150,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     );
   }
 
-  /** Forwards a write of a `siblings` or `strong` key to its sequencer: the replica that runs that key's writes. */
+  /** Forwards a write of a `siblings` or `strong` key to its sequencer. */
   sequence(
     request: SequencerRequest,
     deadline: Instant,

@@ -112,8 +112,8 @@ interface Range {
  *    each bucket, or all if there are fewer. An inbound transfer needs every previous replica, but see
  *    `RESTART_MS_MAX`.
  * 2. It purges the local keys that the sources have deleted and garbage-collected (`LocalOnlyKeys`).
- * 3. It calls `beforeInSync`, and then marks the partition as copied. That call stores the write fence, the timestamp
- *    up to which replicas reject writes and ballots. It stands in for the Paxos promises of collected keys.
+ * 3. It calls `beforeInSync`, and then marks the partition as copied. That call stores the write fence. It stands in
+ *    for the Paxos promises of collected keys.
  *
  * A resync starts only `requestTimeoutMaxMs` after the loss was detected. Take N = 3 and W = 2: n1 acknowledges a write
  * and loses its disk, while the write is still on its way to n2. If n1 copied from n2 at once, it would miss the write.

@@ -12,10 +12,7 @@ import {
 import type { Resync } from "./resync.ts";
 
 interface CopiersModules extends Omit<CopierModules, "missingPartitions" | "onCopied" | "scan"> {
-  /**
-   * Called when this node has copied everything that its peers have. It then adopts their GC watermark, the timestamp
-   * up to which a replica has every version and tombstones may be collected.
-   */
+  /** Called when this node has copied everything that its peers have. It then adopts their GC watermark. */
   readonly onCopied: () => Promise<void>;
   /** The partitions that a rebalance moves to this node. */
   readonly inboundTransfers: MissingPartitions & { readonly left: number };

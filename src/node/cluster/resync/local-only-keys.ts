@@ -39,8 +39,6 @@ import { changedAt } from "../../../core/merkle/record-hash.ts";
 // A member first raises its write fence, and rejects client writes up to it. Once anti-entropy has spread the older
 // ones, its GC watermark follows: tombstones up to that may be collected. So `highestFence` is only a coarse filter for
 // finding candidates, and the sources' watermarks decide what is purged.
-//
-// A register is the Paxos state of a `strong` key. A mirrored bucket is replicated to or from another cluster.
 
 /** The page size for reading the local data directory. */
 const LOCAL_PAGE = { entriesMax: 1_000, bytesMax: 256 * 1024 };
@@ -315,8 +313,8 @@ function isLocalOnly(
 
 /**
  * When the key's bucket was created. An older record that no source has belongs to a removed bucket of the same name:
- * this node had purged it, but a salvage (the recovery of a corrupt database) brought it back. A mirror's records may
- * be older than their bucket, so a mirror gets `NO_TIMESTAMP`.
+ * this node had purged it, but a salvage brought it back. A mirror's records may be older than their bucket, so a
+ * mirror gets `NO_TIMESTAMP`.
  */
 function creationOf({ mirrors, removals }: ClusterConfig, key: RecordKey): HlcTimestamp {
   if (removals === undefined) return NO_TIMESTAMP;

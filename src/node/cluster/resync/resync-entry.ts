@@ -5,8 +5,8 @@ import { damagedEntry, metaKey, encodeMeta, decodeMeta } from "../../replica/sto
 import { isDirectoryState } from "./directory-state.ts";
 import type { Directory } from "../../replica/store/directory.ts";
 
-// A resync copies partitions from other replicas into a data directory that is new or has lost data. This file stores
-// its state as one metadata entry, so that a restart does not take an incomplete partition for a complete one.
+// The state of a resync is stored as one metadata entry, so that a restart does not take an incomplete partition for a
+// complete one.
 
 /**
  * Why partitions are missing. `new`: the data directory was just created, and it is not yet known whether the node had

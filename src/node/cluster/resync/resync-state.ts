@@ -361,7 +361,7 @@ export class ResyncState {
     } else {
       telemetry.log.warn({ peer, remembered, own }, DATA_MISSING);
       this.#publishMissing();
-      // The node needs a new actor (writer identity) too: the directory is missing versions that the old one generated.
+      // The node needs a new actor too: the directory is missing versions that the old one generated.
       this.#writer.write("new-identity");
     }
   }

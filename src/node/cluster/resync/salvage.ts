@@ -64,7 +64,7 @@ interface Salvage {
  * key, so a record with a valid checksum can still be outdated, and nothing shows which. If n1 kept its directory id
  * and commit position (how far it has written), its peers would see no loss, and n1 would return old values in read
  * quorums. So the identity, the position and the resync progress are always left out. The next start creates a new
- * directory id and actor (its writer identity in version vectors), and resyncs like a node that has lost its disk.
+ * directory id and actor, and resyncs like a node that has lost its disk.
  *
  * A resync cannot restore a bucket that has no other replica. So the first batch records that writes may be lost, which
  * makes `SoleCopies` refuse such buckets. That entry is removed at the end only if nothing was lost.

@@ -47,9 +47,9 @@ interface LocalCompactionModules extends BaseModules {
  * Runs `kv compact` on this member, to free disk space now. It runs the usual background jobs, only sooner and faster,
  * so it collects nothing that the rules of tombstone GC (`TombstoneGc`) would keep. Those rules use two timestamps:
  *
- * - The write fence is at least `forgetAfterMs` in the past. Members reject client writes with timestamps up to it.
- * - The cluster GC watermark follows the fence, once every member's scrub (a comparison of all keys between replicas)
- *   has proved that all replicas have the writes up to there. Only tombstones up to the watermark may be collected.
+ * - The write fence is at least `forgetAfterMs` in the past.
+ * - The cluster GC watermark follows the fence, once every member's scrub has proved that all replicas have the writes
+ *   up to there. Only tombstones up to the watermark may be collected.
  *
  * The phases are `scrubbing` until the watermark has reached the fence, `collecting` the tombstones, `compacting`
  * LevelDB, and `done`.

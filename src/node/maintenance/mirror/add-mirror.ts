@@ -32,10 +32,10 @@ const PEER_POLL_MS_MAX = 2_000;
 type Add = Extract<MirrorAction, { action: "add" }>;
 
 /**
- * A mirror replicates a bucket between two clusters, its sites. Each site stores its own `Mirror` state, with a random
- * `id` and the other's id in `peerId`. This is `kv mirror add`, which an operator runs at both sites of a new mirror:
+ * Each site stores its own `Mirror` state, with a random `id` and the other's id in `peerId`. This is `kv mirror add`,
+ * which an operator runs at both sites of a new mirror:
  *
- * - With `to`, at the site that has the data. The mirror then waits for the other site, the peer.
+ * - With `to`, at the site that has the data. The mirror then waits for its peer.
  * - With `from`, at the site that gets the copy. It creates the bucket, and joins the peer. If the bucket already has
  *   keys, it needs `replace`, and the mirror stays `diverged` (read-only) until an operator reseeds it. A reseed
  *   saves the keys that differ to a file, and replaces this site's keys with a new copy of the peer's.
@@ -205,8 +205,8 @@ async function hasKeysText(
 async function joinIfEmpty(bucket: BucketName, modules: MirrorModules): Promise<void> {
   const { localSite } = modules;
   const local = localSite.mirror(bucket);
-  // The epoch is 0 until the first reseed or promotion (the target becomes the source). So with epoch 0, `diverged`
-  // comes from `addMirror` itself. A mirror that has diverged later needs a reseed.
+  // The epoch is 0 until the first reseed or promotion. So with epoch 0, `diverged` comes from `addMirror` itself. A
+  // mirror that has diverged later needs a reseed.
   if (local.phase !== "diverged" || local.epoch > 0) return;
   await localSite.barrier(bucket, local);
   if (!(await hasKeys(bucket, modules)))

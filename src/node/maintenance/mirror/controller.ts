@@ -32,8 +32,8 @@ import { siteOf } from "../../../core/mirror/site-report.ts";
 import type { MirrorWorkerModules } from "./modules.ts";
 
 /**
- * The inbound fence and `peerFence` (see {@link Controller}) each rise at most this many times per `forgetAfterMs`, the
- * retention time of tombstones. Each rise is a configuration change, which clears the proposers' caches.
+ * The inbound fence and `peerFence` each rise at most this many times per `forgetAfterMs`, the retention time of
+ * tombstones. Each rise is a configuration change, which clears the proposers' caches.
  */
 const FENCE_STEPS = 4;
 /** A long merge is interrupted this often, so that the worker polls the peer again. */
@@ -42,26 +42,10 @@ const MERGE_MS_MAX = 1_000;
 const DRAINED_MS_MAX = 30_000;
 
 /**
- * Drives one site's state machine of a mirror (`core/mirror/transitions.ts`). A mirror replicates a bucket between two
- * clusters, the sites: from a source to a read-only target, or two-way, with both writable. The mirror's worker calls
- * `react` after each poll of the other site, the peer, and `advance` periodically. Both do the work that must precede a
- * change of state, and return the next state, which the worker stores by compare-and-set. Any member can repeat that
- * work.
+ * Drives one site's state machine of a mirror (`core/mirror/transitions.ts`). The mirror's worker calls `react` after
+ * each poll of the peer, and `advance` periodically. Both do the work that must precede a change of state, and return
+ * the next state, which the worker stores by compare-and-set. Any member can repeat that work.
  *
- * `local` is this site's state. Its `revision` rises with each change of phase, and its `epoch` with each promotion and
- * reseed. Two sites are paired if each names the other as its peer, in the same epoch. There are two main sequences:
- *
- * - A first copy, or a reseed, which replaces an old copy: `joining`, `clearing`, `copying`, `active`.
- * - A planned promotion, which swaps the roles: the target is `promoting`, and the source `demoting` (read-only), until
- *   the target has drained the source, that is, received its last write.
- *
- * These timestamps recur:
- *
- * - The checkpoint's `watermark`: a site has received all of its peer's writes up to it.
- * - The inbound fence, `inbound.fence`: this site no longer stores the peer's records up to it.
- * - `inbound.settled`: an earlier inbound fence, up to which all replicas here are equal. It limits tombstone GC.
- * - `peerFence`: the peer has all of this site's tombstones up to it, so they may be collected. It rejects nothing.
- * - A member's write fence: it rejects client writes up to it. Mirrored records may be older, and are exempt.
  */
 export class Controller {
   readonly #bucket: BucketName;
@@ -91,9 +75,8 @@ export class Controller {
    *
    * 1. Raise `fence` to the checkpoint's watermark. Older records from the peer are no longer stored.
    * 2. Once every member knows that, set `settlesAt` above all of their write fences.
-   * 3. When the cluster GC watermark reaches `settlesAt`, a complete scrub pass (a comparison of all replicas) has run
-   *    since step 1. All replicas are then equal up to `fence`, so it becomes `settled`, and tombstones up to it can be
-   *    collected.
+   * 3. When the cluster GC watermark reaches `settlesAt`, a complete scrub pass has run since step 1. All replicas are
+   *    then equal up to `fence`, so it becomes `settled`, and tombstones up to it can be collected.
    *
    * A site that expects no more records skips step 1. It runs steps 2 and 3 once more, so that its last records reach
    * all replicas, and then drops the fence.
@@ -150,14 +133,7 @@ export class Controller {
   }
 
   /**
-   * The steps in response to the peer's state. `reactionTo` chooses one:
-   *
-   * - `accept`: the peer asks for a new copy, and this site agrees to send it.
-   * - `clear`: the peer has accepted this site, which must delete its old copy first.
-   * - `demote`: the peer has begun a planned promotion, so this source becomes read-only.
-   * - `cancel-demotion`: the peer has given that promotion up, so this source becomes writable again.
-   * - `follow`: the peer has completed the promotion, so this site becomes its target.
-   * - `diverge`: the peer has moved on without this site, which may have writes that the peer lacks.
+   * The steps in response to the peer's state. `reactionTo` chooses one.
    *
    * @returns `local` if none is due
    */
@@ -177,7 +153,7 @@ export class Controller {
         // The last argument is `keepsOldCopy`: the bucket has records, which `#clear` must purge.
         return startClearing(local, peer, !(await localSite.isEmpty(bucket, local, "check")));
       case "demote": {
-        // "settled" (unrelated to `inbound.settled`) fails the barrier while a resync or rebalance copies to a member.
+        // "settled" fails the barrier while a resync or rebalance copies to a member.
         const { timestamp } = await localSite.barrier(bucket, local, "settled");
         // Writes continue until the target has read to the end of every replica's log once in this promotion, so that
         // the read-only time is short. `drainedRevision` records that first read, and `drained` the final one.

@@ -42,8 +42,7 @@ export interface SiteSummary extends MemberState {
 }
 
 /**
- * Reads and changes this cluster's state of its mirrors, from any node. A mirror replicates a bucket between two
- * clusters, its sites. The other site is the peer.
+ * Reads and changes this cluster's state of its mirrors, from any node.
  *
  * The state has two parts. The role and phase (`Mirror`) are in the cluster configuration, and change by
  * compare-and-set. The checkpoint, which is the progress of replication, and the report of the member that runs the
@@ -181,8 +180,8 @@ export class LocalSite {
       timestampOfMs(checkpoint.complete?.senderMs ?? 0),
     );
     // Two limits exclude the values whose tombstone would still be here if they had been deleted. Garbage collection
-    // waits for `deletesKeptSeconds`, and never passes the write fence, the timestamp up to which replicas reject
-    // writes. `highest` only keeps the result from being negative.
+    // waits for `deletesKeptSeconds`, and never passes the write fence. `highest` only keeps the result from being
+    // negative.
     const keptMs = 1_000 * (buckets.get(bucket)?.deletesKeptSeconds ?? 0);
     const upTo = highest(Math.min(received, fence, timestampOfMs(clock.wallMs() - keptMs)));
     return { upTo, directories: ownActorPrefixes(clusterConfig(), mirror) };
@@ -236,7 +235,7 @@ export class LocalSite {
   }
 }
 
-/** Records in `next` when a target, the read-only site, becomes writable, and carries that time into later states. */
+/** Records in `next` when a target becomes writable, and carries that time into later states. */
 function withPromotionTime(
   { expected, next }: Pick<MirrorUpdate, "expected" | "next">,
   clock: Clock,

@@ -19,8 +19,6 @@ import { decodeMeta, encodeMeta, metaKey } from "../../replica/store/meta.ts";
 import type { Store } from "../../replica/store/store.ts";
 import { isPurging, type Mirror } from "../../../core/mirror/mirror.ts";
 
-// A mirror replicates a bucket between two clusters, called sites; the other site is the peer. One member, the worker,
-// runs each mirror. Its checkpoint records how far this site has received the peer's changes.
 
 /** The checkpoint of an idle mirror is written only this often. */
 const IDLE_STORE_MS = 30_000;
@@ -102,7 +100,7 @@ interface MirrorMemberModules extends ClusterModules {
 interface BucketState {
   /** The stored checkpoint has been read from the disk. */
   isLoaded: boolean;
-  /** The revision of the mirror in which this member last took a new writer identity (`#renewActor`). */
+  /** The revision of the mirror in which this member last took a new actor (`#renewActor`). */
   renewedIn?: number;
   /** The last key that the running purge has deleted. */
   purgedThrough?: RecordKey | undefined;
@@ -199,8 +197,8 @@ export class MirrorMember {
     const { bucket, barrier, records, checkpoint, report } = parseJson(bytes) as MemberRequest;
     if (clusterConfig().version < (barrier ?? 0)) return OUTDATED;
     const isHandingOver = records === "settled" && this.#isDemoting(bucket);
-    // Coordinator-only nodes (which store no data) get no barrier. One that still takes this site for the source would
-    // serve `strong` reads here after the peer has begun to write, and they would not be linearizable.
+    // Coordinator-only nodes get no barrier. One that still takes this site for the source would serve `strong` reads
+    // here after the peer has begun to write, and they would not be linearizable.
     if (isHandingOver && this.#modules.areCoordinatorsLagging()) return OUTDATED;
     if (barrier !== undefined) await this.#waitForCommitInProgress();
     if (isHandingOver && !(await this.#endTransactions(bucket))) return BUSY;
@@ -267,7 +265,7 @@ export class MirrorMember {
     return { kind: "ok", value: encodeMeta(EMPTY_BYTES, { ...this.state(bucket), isEmpty }) };
   }
 
-  /** @returns false if the checkpoint belongs to another mirror or epoch (a promotion or a new copy starts an epoch) */
+  /** @returns false if the checkpoint belongs to another mirror or epoch */
   async #storeCheckpoint(bucket: BucketName, received: Checkpoint): Promise<boolean> {
     const { clock, store } = this.#modules;
     this.remember(bucket, received);
@@ -287,9 +285,9 @@ export class MirrorMember {
   }
 
   /**
-   * Takes a new actor, this node's writer identity in version vectors, before a `siblings` bucket is purged. An actor's
-   * entry in a vector covers all its earlier versions, so a node that has lost some must not write under it again.
-   * A purge takes many requests, and `renewedIn` makes only the first one renew.
+   * Takes a new actor before a `siblings` bucket is purged. An actor's entry in a vector covers all its earlier
+   * versions, so a node that has lost some must not write under it again. A purge takes many requests, and `renewedIn`
+   * makes only the first one renew.
    */
   async #renewActor(bucket: BucketName): Promise<void> {
     const { buckets, mirrors } = this.#modules.clusterConfig();

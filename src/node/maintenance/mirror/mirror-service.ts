@@ -38,8 +38,7 @@ const ATTEMPTS_MAX = 4;
 const CONFIG_WAIT_MS_MAX = 2_000;
 
 /**
- * The API of mirrors, on any node. A mirror replicates a bucket between two clusters ("sites"), normally from a
- * writable source to a read-only target. The other site is the peer. This class has two kinds of caller:
+ * The API of mirrors, on any node. This class has two kinds of caller:
  *
  * - The operator, whose commands (`kv mirror`) call methods such as `status`, `apply` and `promote`.
  * - The peer's `MirrorWorker`, the background task that polls this site's state and pulls its records (`serve`).
@@ -231,10 +230,10 @@ export class MirrorService implements Mirrors {
 
   /**
    * Waits until every member has the current configuration, and has finished the writes that it admitted under earlier
-   * ones. `"settled"` (unrelated to `InboundFence.settled`) makes it fail while a resync or a rebalance copies records.
+   * ones. `"settled"` makes it fail while a resync or a rebalance copies records.
    *
-   * On a demoting source, each member also ends the transactions that have an intent (a lock with a staged write) on
-   * it. Doing so can copy an intent to a member that has already responded, so a second barrier ends those copies.
+   * On a demoting source, each member also ends the transactions that have an intent on it. Doing so can copy an intent
+   * to a member that has already responded, so a second barrier ends those copies.
    */
   async #drainBarrier(bucket: BucketName, mirror: Mirror): Promise<SiteSummary> {
     const { localSite } = this.#modules;

@@ -11,8 +11,7 @@ import type { MirrorModules } from "./modules.ts";
 import type { SiteSummary } from "./local-site.ts";
 
 /**
- * What `kv mirror status` shows for one bucket. A mirror replicates the bucket between two clusters: this site and its
- * peer. The status combines:
+ * What `kv mirror status` shows for one bucket. The status combines:
  *
  * - `mirror`: this site's role and phase, from the cluster configuration.
  * - `summary.checkpoint`: how far replication has got. `complete` is the moment up to which this site's copy has every

@@ -39,9 +39,9 @@ const LOW_DISK_BYTES_MAX = 64 * 1024 * 1024;
 type Task = "poll" | "pull" | "free" | "advance" | "report";
 
 /**
- * Runs one mirror, which replicates a bucket between two clusters (sites), in the background. It has five loops:
+ * Runs one mirror in the background. It has five loops:
  *
- * - `poll` requests the state of the other site, the peer, and reacts to it (`Controller`, `RestoreCheck`).
+ * - `poll` requests the peer's state, and reacts to it (`Controller`, `RestoreCheck`).
  * - `pull` copies the peer's changes (`Puller`).
  * - `free` copies only its deletes, while full disks stop `pull`.
  * - `advance` takes the steps that need no poll, such as deleting an old copy (`Controller`). A site keeps

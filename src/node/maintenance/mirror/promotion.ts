@@ -24,7 +24,6 @@ import { FEATURES } from "../../../core/releases/features.ts";
 import type { MirrorModules } from "./modules.ts";
 import type { MirrorUpdate } from "./local-site.ts";
 
-// A mirror replicates a bucket from one cluster (site), the source, to another, the target. The other site is the peer.
 // The target polls the source's change feed. Its checkpoint records how far it has received, and `localSite.quorum`
 // reads that from a majority of its members. `local` is this site's state of a mirror, with its role and phase.
 //

@@ -5,9 +5,9 @@ import { arePaired, markDiverged, enterPhase } from "../../../core/mirror/transi
 import type { MirrorModules } from "./modules.ts";
 import { checkOrigin, writablePeer } from "./add-mirror.ts";
 
-// A reseed deletes this site's copy of a mirrored bucket, and copies it again from the other site, the peer. `kv mirror
-// reseed` calls `freeze`, saves the keys that differ to a file, and then calls `reseed`. The mirror's worker does the
-// purge and the copy (`Controller`). The mirror goes through these phases:
+// A reseed deletes this site's copy of a mirrored bucket, and copies it again from the peer. `kv mirror reseed` calls
+// `freeze`, saves the keys that differ to a file, and then calls `reseed`. The mirror's worker does the purge and the
+// copy (`Controller`). The mirror goes through these phases:
 //
 //     `freeze`       diverged    read-only
 //     `reseed`       joining     asks the peer for a new copy

@@ -18,9 +18,9 @@ import type { MirrorWorkerModules } from "./modules.ts";
  * state would grant Tuesday's locks again, and a target would keep keys whose tombstones its source has since
  * collected.
  *
- * So the mirror's other site, the peer, serves as a witness. This site has a counter, its mark, which it raises as
- * replication progresses. It stores mark 7 on a majority of its members, and only then shows it to the peer, which
- * stores and echoes it. If the peer later echoes 7 while no member here has more than 3, this site was restored.
+ * So the mirror's peer serves as a witness. This site has a counter, its mark, which it raises as replication
+ * progresses. It stores mark 7 on a majority of its members, and only then shows it to the peer, which stores and
+ * echoes it. If the peer later echoes 7 while no member here has more than 3, this site was restored.
  *
  * Invariant: the peer remembers only marks that a majority of this site's members had stored. So a crash or one lost
  * disk cannot look like a restore. And a site raises its mark only after the peer has echoed the current one. Otherwise

@@ -176,8 +176,8 @@ export class ClusterPause implements Pauses {
   }
 
   /**
-   * Waits for any newer configuration that this node has heard of, and for the configuration lease: a majority's recent
-   * confirmation that there is none newer. A timeout throws an error with the outcome `not-applied`.
+   * Waits for any newer configuration that this node has heard of, and for the configuration lease. A timeout throws an
+   * error with the outcome `not-applied`.
    */
   async #currentConfig(): Promise<ClusterConfig> {
     const { awaitLease, caughtUp, clock, clusterConfig } = this.#modules;

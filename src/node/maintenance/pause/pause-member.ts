@@ -50,7 +50,7 @@ interface PauseMemberModules {
 /**
  * A member's side of `ClusterPause`. `pause` holds back writes to all `strong` buckets for a consistent backup, and
  * `close` keeps transactions out of one bucket that is about to be removed. Both then drain: they end the transactions
- * that have an intent, a lock on a key, on this member. `resume` and `reopen` undo them early; both also time out.
+ * that have an intent on this member. `resume` and `reopen` undo them early; both also time out.
  */
 export class PauseMember {
   readonly #modules: PauseMemberModules;

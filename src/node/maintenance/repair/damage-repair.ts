@@ -19,7 +19,6 @@ const UNDELAYED_RENEWALS = 8;
 const RENEWAL_EVERY_MS = 1_200_000;
 
 interface DamageRepairModules extends ClusterModules {
-  /** This node's identity in the version vectors of `siblings` buckets. */
   readonly actor: () => ActorId;
   readonly commits: CommitQueue;
   readonly quarantine: Quarantine;

@@ -6,7 +6,7 @@ import { Pacer } from "../../background/pacer.ts";
 import { Worker } from "../../background/worker.ts";
 import { repairOnLiveReplicas, Repairs, type RepairModules } from "./repairs.ts";
 
-/** The hints kept for one peer, about 10 MB. A tree exchange (Merkle tree anti-entropy) finds further missed writes. */
+/** The hints kept for one peer, about 10 MB. A tree exchange finds further missed writes. */
 const HINTS_MAX = 100_000;
 /** Long enough for a reconnected peer to respond to a heartbeat, and for a delayed write to arrive. */
 const RETRY_EVERY_MS = 1_000;
@@ -14,10 +14,7 @@ const RETRY_EVERY_MS = 1_000;
 const BATCH_KEYS = 64;
 /** While clients are not busy, batches double up to this size. */
 const BATCH_KEYS_MAX = 512;
-/**
- * Concurrent repairs. Higher than for the scrub (the background comparison of every key's replicas), because concurrent
- * repairs share an fsync on the peer.
- */
+/** Concurrent repairs. Higher than for the scrub, because concurrent repairs share an fsync on the peer. */
 const AT_ONCE_MAX = 64;
 /** Hints are repaired at this multiple of the scrub's rate. */
 const RATE_FACTOR = 10;

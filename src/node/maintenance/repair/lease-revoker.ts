@@ -22,8 +22,7 @@ interface LeaseRevokerModules extends RepairModules {
 }
 
 /**
- * Replaces leases that have ended with tombstones. A lease is a value in a `strong` bucket whose TTL each replica
- * measures with a monotonic timer (`LeaseTimers`).
+ * Replaces leases that have ended with tombstones. `LeaseTimers` measures their TTLs.
  *
  * An ordinary value with a TTL needs no tombstone, because everyone can compare its expiry with the wall clock. That
  * fails in two cases: the wall clock does not end a lease that a client has requested as exclusive, and it ends any
@@ -130,8 +129,7 @@ export class LeaseRevoker extends Worker {
     const { clock, clusterConfig, repair, store } = this.#modules;
     const begun = awakeNow(clock);
     const isStrong = clusterConfig().buckets.get(bucketOfRecordKey(key))?.mode === "strong";
-    // A mirror replicates a bucket between two clusters. Its read-only site cannot write the tombstone, and gets it
-    // from the other one.
+    // A mirror's read-only site cannot write the tombstone, and gets it from the other one.
     const bytes =
       isStrong && isWritable(mirrorOfKey(clusterConfig(), key))
         ? await repair(key, REPLICAS_TO_READ)

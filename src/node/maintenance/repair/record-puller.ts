@@ -39,8 +39,8 @@ export interface Difference {
 type Relation = "covered" | "different" | "newer";
 
 /**
- * The last step of a tree exchange (anti-entropy with Merkle trees). Given the keys and hashes that a peer has listed,
- * it finds the records that this node needs, fetches them, and merges them into its own.
+ * The last step of a tree exchange. Given the keys and hashes that a peer has listed, it finds the records that this
+ * node needs, fetches them, and merges them into its own.
  *
  * A pull must not undo tombstone garbage collection. It may fetch a value just before a delete, and deliver it after
  * the tombstone was collected. So the commit refuses values at or below the GC watermark. Such a key takes a
@@ -115,7 +115,7 @@ export class RecordPuller {
 
   /**
    * Whether the record can be fetched with others, and merged. A record of a `strong` bucket changes only by a Paxos
-   * proposal, a large one does not fit into a group, and a quarantined (corrupt) one is not repaired by a merge.
+   * proposal, a large one does not fit into a group, and a quarantined one is not repaired by a merge.
    */
   #isGroupable({ tree, entry }: Difference): boolean {
     const { clusterConfig, store } = this.#modules;

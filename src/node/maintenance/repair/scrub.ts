@@ -372,9 +372,9 @@ export class Scrub extends Worker {
   }
 
   /**
-   * An intent is a transaction's lock on a key. The transaction's version gets the intent's timestamp, however late it
-   * is applied. The GC watermark guarantees that no version below it is still to come, so it must not pass an intent.
-   * Otherwise a mirror (a copy of the bucket in another cluster) would drop the version as too old.
+   * A transaction's version gets its intent's timestamp, however late it is applied. The GC watermark guarantees that
+   * no version below it is still to come, so it must not pass an intent. Otherwise a mirror would drop the version as
+   * too old.
    */
   #holdsBackWatermark(record: KvRecord): boolean {
     if (record.mode !== "strong") return false;

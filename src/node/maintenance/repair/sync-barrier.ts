@@ -60,7 +60,7 @@ export interface TimeSliceStart {
  */
 export class SyncBarrier {
   readonly #modules: SyncBarrierModules;
-  /** The write fence, the timestamp up to which this node rejects client writes, as of the last flush. */
+  /** The write fence as of the last flush. */
   #trackedFence: HlcTimestamp | undefined;
 
   constructor(modules: SyncBarrierModules) {

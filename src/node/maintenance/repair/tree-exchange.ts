@@ -28,10 +28,7 @@ const OVERLOADED_MS_MAX = 600_000;
  * `overloaded` meanwhile, because they would mostly list the keys that it lacks itself.
  */
 const CATCHING_UP_KEYS = 1_000;
-/**
- * Keys are repaired at up to this multiple of `antiEntropyKeysPerSecond`. That is the rate of the scrub, the slow
- * anti-entropy pass that compares every key on all its replicas without trees.
- */
+/** Keys are repaired at up to this multiple of `antiEntropyKeysPerSecond`. That is the rate of the scrub. */
 const REPAIR_PACE = 100;
 /**
  * A routine round lists keys at up to this multiple of the scrub's rate. After tombstones were collected, many trees
@@ -115,7 +112,7 @@ export class TreeExchange extends Worker {
     const perSecond = (): number => options.antiEntropyKeysPerSecond || Infinity;
     this.#pacer = new Pacer(this, {
       clientLoad: modules.clientLoad,
-      // Unrelated to `#urgency`. With false, the pacer would leave every round only a tenth of the time.
+      // Even for a routine round, to which the pacer would otherwise leave only a tenth of the time.
       isUrgent: () => true,
       perSecond,
     });

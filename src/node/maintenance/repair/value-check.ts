@@ -36,10 +36,10 @@ interface Cursor extends KeyCursor {
 type Page = KeyCursor & { readonly keys: readonly RecordKey[] };
 
 /**
- * Periodically reads the large values, which are stored separately from their record metadata. The scrub, the
- * background comparison of all replicas, reads only the metadata. So a corrupt value would otherwise be found only when
- * it is needed, perhaps as the last copy. Reading a corrupt value quarantines it, and it is then repaired from the
- * other replicas. A value without metadata is an orphan and is removed.
+ * Periodically reads the large values, which are stored separately from their record metadata. The scrub reads only the
+ * metadata. So a corrupt value would otherwise be found only when it is needed, perhaps as the last copy. Reading a
+ * corrupt value quarantines it, and it is then repaired from the other replicas. A value without metadata is an orphan
+ * and is removed.
  */
 export class ValueCheck extends Worker {
   readonly #modules: ValueCheckModules;

@@ -5,8 +5,7 @@ import { SiblingsLimit } from "./siblings-limit.ts";
 
 /**
  * The GC watermarks as a coordinator-only node sees them. It stores no data, so it takes no part in `TombstoneGc`, and
- * only follows the local watermarks that the members report in their heartbeat responses. A member's local watermark is
- * the timestamp up to which it has everything that any replica has.
+ * only follows the local watermarks that the members report in their heartbeat responses.
  */
 export class PeerWatermarks {
   /** The timestamp that a watermark must exceed before it applies to `siblings` records. */

@@ -324,7 +324,7 @@ export class Sweeper extends Worker {
     if (fitsBucket || this.#modules.isBehind()) return false;
     const intents = record.mode === "strong" ? record.intents : [];
     const timestamp = Math.max(record.timestamp, ...intents.map((intent) => intent.timestamp));
-    // A transaction's lock (`intent`) counts as a write. A register with only a promise has no known age, so it stays.
+    // An intent counts as a write. A register with only a promise has no known age, so it stays.
     return timestamp > NO_TIMESTAMP && timestamp <= clusterWatermark;
   }
 }
@@ -337,8 +337,8 @@ function limitedByMirror(unmirrored: HlcTimestamp, mirror: Mirror | undefined): 
 }
 
 /**
- * Includes the mirror's epoch, because what was kept for the peer before a promotion (a failover to the other site)
- * says nothing about the time after it.
+ * Includes the mirror's epoch, because what was kept for the peer before a promotion says nothing about the time after
+ * it.
  */
 function retentionId({ id, epoch }: Mirror): string {
   return `${id} ${epoch}`;

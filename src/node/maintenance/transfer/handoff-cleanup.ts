@@ -45,7 +45,7 @@ interface HandoffCleanupModules extends TransferPaceModules {
   readonly checkDrained: () => boolean;
   /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
-  /** Switches this node to a new actor, its identity in version vectors. */
+  /** Switches this node to a new actor. */
   readonly renewActor: () => Promise<void>;
   readonly storage: MetadataStorage;
   readonly telemetry: Telemetry;
@@ -60,11 +60,9 @@ interface Cursor extends KeyCursor {
 }
 
 /**
- * Deletes the records of partitions that a rebalance has moved to other members. It leaves no tombstones, and is
- * unrelated to hinted handoff.
+ * Deletes the records of partitions that a rebalance has moved to other members. It leaves no tombstones.
  *
- * The layout is the part of the cluster configuration that assigns partitions to members. Its version is its epoch. A
- * rebalance (`layout.transfer`) raises that three times: for the stage `planned`, for `moving`, in which the new
+ * A rebalance (`layout.transfer`) raises the epoch three times: for the stage `planned`, for `moving`, in which the new
  * replicas copy, and when it completes.
  *
  * Invariant: a record is deleted only if this node is not a replica of its key, both in the configuration with which

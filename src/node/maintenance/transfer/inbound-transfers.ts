@@ -8,7 +8,7 @@ import type { MissingPartitions } from "../../cluster/resync/copier.ts";
 
 const INBOUND_KEY = metaKey("arrivals");
 
-/** The partitions still to be copied in one epoch, which is a version of the partition layout. Stored as JSON. */
+/** The partitions still to be copied in one epoch. Stored as JSON. */
 interface Progress {
   readonly epoch: number;
   readonly left: readonly number[];

@@ -44,8 +44,6 @@ interface TransfersModules extends BaseModules {
  * adjacent stages intersect, but those of stages 1 and 3 do not. If a node still used stage 1, n1 and n2 could
  * acknowledge its write, and a read of n3 and n4 would miss it. The same would happen to earlier writes if stage 3
  * began before n4 had finished its copy. See docs/design/006-members.md.
- *
- * `voters` are the members whose majority decides a configuration change. Clusters that predate voting have none.
  */
 export class Transfers extends Worker {
   readonly #modules: TransfersModules;
