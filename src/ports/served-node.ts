@@ -31,7 +31,6 @@ export interface ServedNode {
   readonly operations: Operations;
   /** The clock by which `operations` reads instants. */
   readonly clock: Clock;
-  /** Manages the mirrors. */
   readonly mirrors: Mirrors;
   /** Briefly pauses writes to `strong` buckets, and ends the transactions in flight. */
   readonly writePause: Pauses;

@@ -9,7 +9,7 @@ import type { BucketProperties } from "./bucket.ts";
 // - From R=2 W=2 to R=1 W=3, a read of one replica could miss an earlier write. So R stays 2 until `QuorumRepair` has
 //   brought those writes to all three.
 // - From R=1 W=3 to R=2 W=2, a node that still reads one replica could miss a new write. So W stays 3 for one version
-//   of the configuration: nodes that hold a lease are at most one version apart.
+//   of the configuration: nodes that hold a configuration lease are at most one version apart.
 
 export interface Quorums {
   readonly r: number;

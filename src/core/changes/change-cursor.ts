@@ -72,7 +72,8 @@ const HAS_COPY = 2;
  * subscribers may return days later, after a secret rotation, and a cursor grants no access.
  *
  *     format, 1 | flags, 1 | cluster identity, 8 | since, 8 | deliveredUpTo, 8
- *     during a snapshot: its deliveredUpTo, 8 | bytes that the last key shares with the prefix, 2 | length, 2 | rest of the key
+ *     during a snapshot: its deliveredUpTo, 8 | bytes that the last key shares with the prefix, 2 |
+ *       length, 2 | rest of the key
  *     of each member: hash of its id, 6 | directory, 8 | log position, 8
  *     CRC-32, 4
  *

@@ -61,8 +61,8 @@ export interface ConfigVote {
    */
   readonly quietMs?: Readonly<Record<string, number>> | undefined;
   /**
-   * Like `quietMs`, but one time for all coordinator-only nodes, which hold leases too. undefined if none of them can
-   * still have a lease from this voter on an earlier configuration.
+   * Like `quietMs`, but one time for all coordinator-only nodes, which hold configuration leases too. undefined if none
+   * of them can still have a lease from this voter on an earlier configuration.
    */
   readonly coordinatorsQuietMs?: number | undefined;
 }

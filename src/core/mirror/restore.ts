@@ -6,7 +6,7 @@ import { arePaired, enterPhase } from "./transitions.ts";
 
 // What a mirror does after `node/maintenance/mirror/restore-check.ts` has found that this whole site was restored from
 // older data directories. A target may be able to catch up from its old checkpoint. Otherwise the site becomes
-// read-only until an operator either reseeds it, which replaces its copy with the other site's, or promotes it.
+// read-only until an operator either reseeds or promotes it.
 //
 // `local` is this site's state of the mirror, and `peer` the other site's. A site's `revision` counts its changes of
 // phase, and its `peerRevision` is the other site's revision to which it last reacted.

@@ -19,7 +19,7 @@ import { isLongLease } from "./strong/lease.ts";
 // The proof is the cluster GC watermark. It reaches 20 only after all of this:
 //
 // 1. Every member has raised its write fence to 20, and so rejects client writes with a timestamp up to 20.
-// 2. A scrub, which compares and repairs every key on all of its replicas, has run since, so n3 has the tombstone too.
+// 2. A scrub has run since, so n3 has the tombstone too.
 // 3. Every member has waited out the requests in flight, which might carry a copy of A, and has flushed its disk.
 //
 // So no replica has A, no copy of it is on its way, and a tombstone up to the watermark means the same as no record.

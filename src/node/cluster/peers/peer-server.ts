@@ -96,7 +96,7 @@ export class PeerServer {
     const config = this.#modules.clusterConfig();
     const { layout, voters } = config;
     // The two nodes' quorums need not overlap in two cases:
-    // - Not compatible: equal numbers with different hashes, because they were started with different peer lists.
+    // - Not compatible: equal epoch numbers with different hashes, because they were started with different peer lists.
     // - Far: the numbers differ by more than 1. Only a majority of `voters` can leave a node that far behind, and the
     //   requests with which it catches up (`isServedInAnyEpoch`) are exempt.
     const isFar = voters !== undefined && areOverOneEpochApart(epoch, layout.epoch);

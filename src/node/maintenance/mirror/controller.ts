@@ -45,7 +45,6 @@ const DRAINED_MS_MAX = 30_000;
  * Drives one site's state machine of a mirror (`core/mirror/transitions.ts`). The mirror's worker calls `react` after
  * each poll of the peer, and `advance` periodically. Both do the work that must precede a change of state, and return
  * the next state, which the worker stores by compare-and-set. Any member can repeat that work.
- *
  */
 export class Controller {
   readonly #bucket: BucketName;

@@ -45,9 +45,8 @@ export interface SiteSummary extends MemberState {
  * Reads and changes this cluster's state of its mirrors, from any node.
  *
  * The state has two parts. The role and phase (`Mirror`) are in the cluster configuration, and change by
- * compare-and-set. The checkpoint, which is the progress of replication, and the report of the member that runs the
- * mirror (its worker) change too often for that. So each member keeps them (`MirrorMember`), and this class queries a
- * majority or all of the members.
+ * compare-and-set. The checkpoint and the worker's report change too often for that. So each member keeps them
+ * (`MirrorMember`), and this class queries a majority or all of the members.
  */
 export class LocalSite {
   readonly #modules: LocalSiteModules;

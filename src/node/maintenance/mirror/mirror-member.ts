@@ -32,7 +32,7 @@ const PURGE_MS_MAX = 3_000;
 
 interface WorkerReport {
   readonly node: NodeId;
-  /** The revision of the mirror, which counts its changes of phase, to which the report refers. */
+  /** The revision of the mirror to which the report refers. */
   readonly revision: number;
   readonly problem?: string | undefined;
   /** Unlike a problem, it does not make another member take over. */

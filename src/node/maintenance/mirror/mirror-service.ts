@@ -121,8 +121,8 @@ export class MirrorService implements Mirrors {
     const page = await this.#limit.run(bucket, () =>
       peerSite.compare(bucket, localSite.mirror(bucket), after),
     );
-    // This comparison is also the preview of a reseed, which replaces this site's copy with a writable peer's. A reseed
-    // is refused if the peer is not the site that this one was paired with (its origin), so the first page checks that.
+    // This comparison is also the preview of a reseed. A reseed is refused if the peer is not the site that this one
+    // was paired with (its origin), so the first page checks that.
     if (after === undefined && isWritable(page.peer))
       await checkOrigin(
         bucket,

@@ -64,8 +64,7 @@ interface ComparedPage {
 
 /**
  * The client for a mirror's peer. It requests the peer's state and records over the `MirrorLink`, validates them, and
- * measures the clock offset. It also compares the two sites' keys, for `kv mirror verify` and for reseeds, which save
- * the keys that differ to a file and then replace one site's copy with the other's.
+ * measures the clock offset. It also compares the two sites' keys, for `kv mirror verify` and for reseeds.
  */
 export class PeerSite {
   readonly #modules: PeerSiteModules;

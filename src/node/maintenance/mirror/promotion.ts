@@ -24,8 +24,9 @@ import { FEATURES } from "../../../core/releases/features.ts";
 import type { MirrorModules } from "./modules.ts";
 import type { MirrorUpdate } from "./local-site.ts";
 
-// The target polls the source's change feed. Its checkpoint records how far it has received, and `localSite.quorum`
-// reads that from a majority of its members. `local` is this site's state of a mirror, with its role and phase.
+// The target polls the source's change feed. Its checkpoint records how far it has received, and
+// `localSite.queryMajority` reads that from a majority of its members. `local` is this site's state of a mirror, with
+// its role and phase.
 //
 // Promotion makes a mirror's read-only target the writable source. This file has the operator's actions. Each is one
 // change of the cluster configuration, so it applies to all of its buckets or to none. In a planned promotion, the

@@ -43,8 +43,8 @@ interface PulledPage extends SiteResponse, PeerPage {
 
 /**
  * The receiving side of a mirror. It requests pages of the peer's change feed, and stores them here. Its progress is
- * the checkpoint: `member` has this node's copy in memory, and `localSite.quorum` exchanges it with a majority of this
- * site's members.
+ * the checkpoint: `member` has this node's copy in memory, and `localSite.queryMajority` exchanges it with a majority
+ * of this site's members.
  *
  * One puller serves one revision of the mirror, and each change of phase begins a new revision. After a failure, the
  * bucket's mirror worker also creates a new puller, which resumes from the checkpoint. These phases matter here:

@@ -163,9 +163,9 @@ export class SourceCheck extends Worker {
       if (reactionTo(local, state.mirror) === "diverge")
         await localSite.change(bucket, local, markDiverged(local, state.mirror)).catch(() => {});
       else {
-        // If the peer's shows a later state of this site than its own does, this site may have been restored from a
-        // backup. The mirror's worker decides that, which needs every member, so wait for it only until the time limit.
-        // With no sign of a restore, the check has passed.
+        // If the peer's checkpoint shows a later state of this site than its own does, this site may have been restored
+        // from a backup. The mirror's worker decides that, which needs every member, so wait for it only until the time
+        // limit. With no sign of a restore, the check has passed.
         const checkpoint = await localSite.checkpoint(bucket, local).catch(() => undefined);
         if (this.clock.now() >= until || !checkpoint || !isRolledBack(checkpoint, state.checkpoint))
           return;

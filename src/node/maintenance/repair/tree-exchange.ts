@@ -28,7 +28,7 @@ const OVERLOADED_MS_MAX = 600_000;
  * `overloaded` meanwhile, because they would mostly list the keys that it lacks itself.
  */
 const CATCHING_UP_KEYS = 1_000;
-/** Keys are repaired at up to this multiple of `antiEntropyKeysPerSecond`. That is the rate of the scrub. */
+/** Keys are repaired at up to this multiple of `antiEntropyKeysPerSecond`, the scrub's rate. */
 const REPAIR_PACE = 100;
 /**
  * A routine round lists keys at up to this multiple of the scrub's rate. After tombstones were collected, many trees

@@ -37,7 +37,7 @@ const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 interface SweeperModules extends BaseModules {
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   readonly commits: Pick<CommitQueue, "maintain" | "put">;
-  /** The cluster GC watermark (see `TombstoneGc`): tombstones up to this timestamp can be garbage-collected. */
+  /** The cluster GC watermark (see `TombstoneGc`). */
   readonly clusterWatermarkNow: () => HlcTimestamp;
   readonly clusterConfig: () => Pick<ClusterConfig, "buckets" | "mirrors" | "removed" | "version">;
   /** The configuration may be outdated, or lacks buckets whose definitions were lost from a corrupt database. */

@@ -34,7 +34,7 @@ const DELIVERY_MS_MIN = 1_000;
 export interface TombstoneGcOptions {
   /** The minimum age at which a tombstone is collected. 0 disables tombstone garbage collection. */
   readonly forgetAfterMs: number;
-  /** The rate of the scrub, which compares all keys between replicas. 0 disables it, and so tombstone GC too. */
+  /** The rate of the scrub. 0 disables it, and so tombstone GC too. */
   readonly antiEntropyKeysPerSecond: number;
   readonly requestTimeoutMaxMs: number;
   readonly peerSuspectAfterMaxMs: number;
@@ -300,7 +300,7 @@ export class TombstoneGc extends Worker {
     return this.#clusterWatermark;
   }
 
-  /** Whether registers (the Paxos state of `strong` keys) are collected, once the watermark has passed them. */
+  /** Whether registers are collected, once the watermark has passed them. */
   get collectsRegisters(): boolean {
     return this.#modules.watermark.registersAbove !== undefined;
   }
