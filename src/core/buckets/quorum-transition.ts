@@ -1,3 +1,4 @@
+import { assert } from "../assert.ts";
 import type { BucketProperties } from "./bucket.ts";
 
 // A bucket's `r` and `w` are what the operator asked for. Until those are safe, its `transition` has the quorums that
@@ -54,6 +55,10 @@ export function transitionTo(
   const safeR = mustOverlap ? Math.max(r, Math.min(from.r, n + 1 - from.storedW)) : r;
   const safeW = mustOverlap ? Math.max(w, Math.min(from.w, n + 1 - from.r)) : w;
   if (safeW === w && from.storedW >= w) return undefined;
+  if (mustOverlap && from.r + Math.min(from.storedW, from.w) > n) {
+    assert(safeR + from.storedW > n, "the next reads overlap the earlier writes");
+    assert(from.r + safeW > n, "the earlier reads overlap the next writes");
+  }
   const since = safeW === from.w ? (from.since ?? version) : version;
   return { r: safeR, w: safeW, storedW: Math.min(from.storedW, safeW), since };
 }

@@ -1,3 +1,4 @@
+import { assert } from "../assert.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { Checkpoint, Drained } from "./checkpoint.ts";
 import {
@@ -178,6 +179,7 @@ function floorAbove(
 
 /** Accepts a joining peer in a new epoch. From now on, this site keeps its tombstones until the peer has them. */
 export function acceptPeer(local: Mirror, peer: SiteState, timestamp: HlcTimestamp): Mirror {
+  assert(isWritable(local), "only a writable site provides a new copy");
   // Only a peer that joins for a reseed has `collected`. It had a copy before, and may have granted locks on it.
   const mayHaveIssuedTokens =
     peer.properties.mode === "strong" && peer.mirror.collected !== undefined;
@@ -198,6 +200,8 @@ export function acceptPeer(local: Mirror, peer: SiteState, timestamp: HlcTimesta
  * @param keepsOldCopy the bucket has records. They are purged only once the requests that use them have ended.
  */
 export function startClearing(local: Mirror, peer: SiteState, keepsOldCopy: boolean): Mirror {
+  assert(local.phase === "joining", "a copy is deleted only after this site has asked for a new one");
+  assert(isResponseTo(local, peer.mirror), "a copy is deleted only after the peer has accepted");
   return enterPhase(local, "clearing", {
     ...newEpoch(peer.mirror.epoch, peer.mirror),
     keepsOldCopy,
@@ -208,6 +212,7 @@ export function startClearing(local: Mirror, peer: SiteState, keepsOldCopy: bool
 
 /** The source becomes read-only for a planned promotion, and prepares to receive from the new source. */
 export function startDemoting(local: Mirror, peer: Mirror, timestamp: HlcTimestamp): Mirror {
+  assert(local.role === "source" && arePaired(local, peer), "only a paired source is demoted");
   const inbound = inboundFrom(local, timestamp);
   return enterPhase(local, "demoting", { peerRevision: peer.revision, inbound });
 }
@@ -257,6 +262,7 @@ export function completePromotion(
 
 /** The old source, after a planned promotion. */
 export function becomeTarget(local: Mirror, peer: SiteState): Mirror {
+  assert(hasHandedOver(local, peer.mirror), "a source becomes a target only after its handover");
   return enterPhase(local, "active", {
     ...newEpoch(peer.mirror.epoch, peer.mirror),
     role: "target",

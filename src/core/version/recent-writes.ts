@@ -1,3 +1,4 @@
+import { assert } from "../assert.ts";
 import { allocateBytes, EMPTY_BYTES, equalBytes, hex } from "../encoding/bytes.ts";
 import { ByteReader, ByteWriter, hexWordAt, u32At } from "../encoding/codec.ts";
 import { NO_TIMESTAMP, TIMESTAMPS_PER_MS, type HlcTimestamp } from "../hlc.ts";
@@ -107,6 +108,7 @@ export function withNewestEntry(
   agedUpTo: HlcTimestamp,
 ): RecentWrites {
   // An entry is too old only if it is both RECENT_MS older than the new one and not above `agedUpTo`.
+  assert(entry.length === RECENT_ENTRY_BYTES, "a register's list grows by one entry");
   const oldest = Math.min(oldestKept(entry), agedUpTo + 1);
   const end = keptBytesOf(recent, FULL_BYTES - RECENT_ENTRY_BYTES, oldest);
   const longer = allocateBytes(RECENT_ENTRY_BYTES + end);

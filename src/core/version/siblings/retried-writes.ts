@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { DecodeError, type ByteReader, type ByteWriter } from "../../encoding/codec.ts";
 import { hash64 } from "../../encoding/hash.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
@@ -97,6 +98,7 @@ export function supersededDuplicates(
 }
 
 export function encodeRetried(writer: ByteWriter, { collectedUpTo, marks }: RetriedWrites): void {
+  assert(marks.length <= MARKS_MAX, "the number of marks fits into one byte");
   writer.u64(collectedUpTo);
   writer.u8(marks.length);
   for (const { timestamp, actor, idHash } of marks) {

@@ -1,3 +1,4 @@
+import { assert } from "../../../core/assert.ts";
 import { clusterConfigJson } from "../../../core/layout/config-json.ts";
 import {
   isHigherBallot,
@@ -129,6 +130,7 @@ export class Ballots {
     const accepted =
       request.ask === "accept" ? { ballot, document: request.document } : entry?.accepted;
     const next = { version: request.version, promised: ballot, ...(accepted && { accepted }) };
+    assert(!entry || !isHigherBallot(entry.promised, ballot), "a promise never falls");
     // A tracked write is one whose loss peers can detect.
     await store.putTracked({ key: BALLOT_KEY, value: encodeMeta(BALLOT_KEY, next) });
     this.#state = next;

@@ -1,3 +1,4 @@
+import { assert } from "../../../core/assert.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type {
   DirectoryState,
@@ -93,6 +94,7 @@ export class PeerDirectories {
       void this.#persist(peer, state, now);
       return;
     }
+    assert(!isOtherRun(known.persisted, state), "an incarnation is stored before it is reported");
     // Compared with what is on disk, and not with the previous heartbeat, because the position may never advance again.
     // `updatedHistory` returns the same object if nothing has changed.
     const isDue = state !== known.persisted && now - known.persistedAt >= PERSIST_EVERY_MS;

@@ -1,3 +1,4 @@
+import { assert } from "../../../core/assert.ts";
 import { peerIdentityOf } from "../../../core/changes/handover.ts";
 import type { PeerPage } from "../../../coordinator/mirror/record-writer.ts";
 import { timestampOfMs, type HlcTimestamp } from "../../../core/hlc.ts";
@@ -251,6 +252,7 @@ export class Controller {
    * @returns whether the merge is complete, or none is needed
    */
   async #mergeFrom(local: Mirror, { mirror: peer, properties }: SiteState): Promise<boolean> {
+    assert(peer.phase === "joining", "the peer takes no writes while its copy is merged");
     // Describes the values that the peer once had, so that a key it lacks can be told as deleted or never received. It
     // is set only if the peer joins for a reseed, and so has an old copy.
     const { collected } = peer;

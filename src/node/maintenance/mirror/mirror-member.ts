@@ -1,3 +1,4 @@
+import { assert } from "../../../core/assert.ts";
 import { EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../../core/hlc.ts";
 import type { BucketName, NodeId } from "../../../core/ids.ts";
@@ -170,6 +171,8 @@ export class MirrorMember {
   ): Checkpoint {
     const before = newestCheckpoint(mirror, [this.#bucket(bucket).checkpoint]);
     const checkpoint = { ...before, ...changesOf(before), sequence: before.sequence + 1 };
+    const falls = checkpoint.ceiling < before.ceiling || checkpoint.watermark < before.watermark;
+    assert(!falls, "an update lowers neither the ceiling nor the watermark");
     this.remember(bucket, checkpoint);
     return checkpoint;
   }

@@ -1,3 +1,4 @@
+import { assert } from "../../../core/assert.ts";
 import { awaitsLowerW, type QuorumRepairStatus } from "../../../core/buckets/quorum-transition.ts";
 import { EMPTY_BYTES, equalBytes, latin1, latin1Text } from "../../../core/encoding/bytes.ts";
 import { KvError } from "../../../core/errors.ts";
@@ -150,6 +151,7 @@ export class QuorumRepair extends Worker {
     const rests = groups.flatMap(({ replicas, partitions }) =>
       partitions.map((_, at) => ({ replicas, partitions: partitions.slice(at) })),
     );
+    assert(rests.length === PARTITION_COUNT, "a repair covers every partition");
     let blocker = stored?.scope === scope ? undefined : await this.#undrained(job);
     const until = clock.now() + TURN_MS;
     let pages = 0;

@@ -1,3 +1,4 @@
+import { assert } from "../../../core/assert.ts";
 import type { Failure } from "../../../core/response.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
@@ -216,6 +217,7 @@ export class HandoffCleanup extends Worker {
   }
 
   #purge(key: RecordKey): ReturnType<CommitQueue["maintain"]> {
+    assert(this.#actorRenewedInEpoch > this.#clearedEpoch, "a new actor precedes any deletion");
     // The commit queue checks once more, because the configuration may change while the deletion waits there.
     const canPurge = (): boolean => this.#hasMovedAway(key);
     return this.#modules.commits.maintain({ kind: "purge", key, canPurge });
