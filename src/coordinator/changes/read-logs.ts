@@ -78,7 +78,8 @@ export async function readLogs(
     cursor: {
       // The configuration version that enabled the bucket's feed.
       since: plan.since,
-      deliveredUpTo: isCurrent && watermark > cursor.deliveredUpTo ? watermark : cursor.deliveredUpTo,
+      deliveredUpTo:
+        isCurrent && watermark > cursor.deliveredUpTo ? watermark : cursor.deliveredUpTo,
       members: positionsAfter(cursor, responses, consumed),
     },
     isCurrent,

@@ -61,7 +61,13 @@ export async function logEndCursor(
   // The members lower the `clusterWatermark` of their responses in the same way.
   const ownWatermark = bucketWatermark(plan.mirror, modules.clusterWatermark());
   // Request no entries, only the position at which each member's log ends.
-  const request = { ...feed, since, deliveredUpTo: NO_TIMESTAMP, entriesMax: 0, withMetadata: false };
+  const request = {
+    ...feed,
+    since,
+    deliveredUpTo: NO_TIMESTAMP,
+    entriesMax: 0,
+    withMetadata: false,
+  };
   const responses = await queryLogs<LogResponse>(
     {
       isRetried: isLogStarting,
@@ -97,7 +103,12 @@ export function snapshotCursor(
   { since, deliveredUpTo, members }: ChangeCursor,
   { hasCopy }: Pick<SnapshotProgress, "hasCopy">,
 ): ChangeCursor {
-  return { since, deliveredUpTo: NO_TIMESTAMP, members, snapshot: { deliveredUpTo, after: undefined, hasCopy } };
+  return {
+    since,
+    deliveredUpTo: NO_TIMESTAMP,
+    members,
+    snapshot: { deliveredUpTo, after: undefined, hasCopy },
+  };
 }
 
 /** Whether the members in the cursor are still enough for every partition. */

@@ -73,8 +73,13 @@ export async function readLogRecords(
   if (!isCurrent) missing.push(...unreadable);
   const missingMembers = isAtEnd && missing.length > 0 ? [...new Set(missing)] : undefined;
   // All replicas had every write up to `watermark` before the logs were read, so a current page has delivered those.
-  const deliveredUpTo = isCurrent && watermark > cursor.deliveredUpTo ? watermark : cursor.deliveredUpTo;
-  const next = { since: plan.since, deliveredUpTo, members: positionsAfter(cursor, responses, consumed) };
+  const deliveredUpTo =
+    isCurrent && watermark > cursor.deliveredUpTo ? watermark : cursor.deliveredUpTo;
+  const next = {
+    since: plan.since,
+    deliveredUpTo,
+    members: positionsAfter(cursor, responses, consumed),
+  };
   // `changes` is for clients. A mirror gets `records` instead.
   return { page: { changes: [], cursor: next, isCurrent, missingMembers }, queried, unresponsive };
 }

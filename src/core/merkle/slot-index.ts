@@ -52,7 +52,11 @@ export function indexRange({ after, before }: Range): Range {
   return { after: inIndex(after), before: inIndex(before) };
 }
 
-export function indexRangeOfSlots(partition: number, bucket: PlacedBucket, slotRange: SlotRange): Range {
+export function indexRangeOfSlots(
+  partition: number,
+  bucket: PlacedBucket,
+  slotRange: SlotRange,
+): Range {
   const bound = (slot: number): Uint8Array =>
     inIndex(recordKeyIn(partition, bucket, Uint8Array.of(slot >> 8, slot & 0xff)));
   return { after: bound(slotRange.first), before: bound(slotRange.end) };

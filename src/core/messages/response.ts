@@ -174,7 +174,10 @@ export function encodeLogResponse(
   encodeLogPage(writer, response.value);
 }
 
-export function encodeReportResponse(writer: ByteWriter, response: ReplicaResponse<ReportBytes>): void {
+export function encodeReportResponse(
+  writer: ByteWriter,
+  response: ReplicaResponse<ReportBytes>,
+): void {
   if (response.kind !== "ok") return encodeFailure(writer, response);
   writer.u8(RESPONSE_OK);
   writer.bytes(response.value);

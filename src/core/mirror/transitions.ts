@@ -200,7 +200,10 @@ export function acceptPeer(local: Mirror, peer: SiteState, timestamp: HlcTimesta
  * @param keepsOldCopy the bucket has records. They are purged only once the requests that use them have ended.
  */
 export function startClearing(local: Mirror, peer: SiteState, keepsOldCopy: boolean): Mirror {
-  assert(local.phase === "joining", "a copy is deleted only after this site has asked for a new one");
+  assert(
+    local.phase === "joining",
+    "a copy is deleted only after this site has asked for a new one",
+  );
   assert(isResponseTo(local, peer.mirror), "a copy is deleted only after the peer has accepted");
   return enterPhase(local, "clearing", {
     ...newEpoch(peer.mirror.epoch, peer.mirror),

@@ -58,7 +58,8 @@ export class ScanServer {
     if (response.kind !== "ok") return response;
     // `isBusy` asks the peer to yield to this node's clients, and is reported only with `knownPage`.
     const { knownPage } = request;
-    if (knownPage === undefined) return { kind: "ok", value: { page: response.value, isBusy: false } };
+    if (knownPage === undefined)
+      return { kind: "ok", value: { page: response.value, isBusy: false } };
     const isBusy = this.#modules.clientLoad.checkBusy();
     return { kind: "ok", value: { page: pageToSend(response.value, knownPage), isBusy } };
   }

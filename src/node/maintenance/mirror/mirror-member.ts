@@ -20,7 +20,6 @@ import { decodeMeta, encodeMeta, metaKey } from "../../replica/store/meta.ts";
 import type { Store } from "../../replica/store/store.ts";
 import { isPurging, type Mirror } from "../../../core/mirror/mirror.ts";
 
-
 /** The checkpoint of an idle mirror is written only this often. */
 const IDLE_STORE_MS = 30_000;
 /** A worker's report is shown for this long, which covers a request that times out at several of the peer's URLs. */

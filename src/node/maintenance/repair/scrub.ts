@@ -214,7 +214,8 @@ export class Scrub extends Worker {
     const opening = barrier.open();
     // There is no opening while a member is down or out of sync. That is not a failure of the time slice.
     if (opening === undefined) this.#failedTimeSlices = 0;
-    if (opening === undefined || this.#failedTimeSlices >= TIME_SLICE_ATTEMPTS_MAX) return "no-evidence";
+    if (opening === undefined || this.#failedTimeSlices >= TIME_SLICE_ATTEMPTS_MAX)
+      return "no-evidence";
     const { scope } = opening;
     const known = stored?.scope === scope ? stored : { scope, compared: NO_TIMESTAMP };
     // After a restart, `TombstoneGc` learns of the last complete pass from the stored evidence.

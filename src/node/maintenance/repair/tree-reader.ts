@@ -189,7 +189,10 @@ export class TreeReader {
     const { storage } = this.#modules.store;
     const { partition, bucket, slotRange, after } = request;
     const partitionSegments = this.#modules.clusterConfig().buckets.get(bucket)?.partitionSegments;
-    const range = resumed(indexRangeOfSlots(partition, { bucket, partitionSegments }, slotRange), after);
+    const range = resumed(
+      indexRangeOfSlots(partition, { bucket, partitionSegments }, slotRange),
+      after,
+    );
     const page = await storage.scanKeys(range, TREE_PAGE.entriesMax);
     if (page.damaged) return undefined;
     const keys = page.keys.flatMap((entry) => recordKeyOfIndex(entry) ?? []);

@@ -401,7 +401,9 @@ function nextCounter(current: Identity, rng: Rng): number {
 
 /** 24 hex digits: 16 of the directory id, then 8 of the actor generation. */
 function actorOf(identity: Identity): ActorId {
-  return parseActorId(identity.directoryId + actorGenerationOf(identity).toString(16).padStart(8, "0"));
+  return parseActorId(
+    identity.directoryId + actorGenerationOf(identity).toString(16).padStart(8, "0"),
+  );
 }
 
 function actorGenerationOf({ actorEpoch, startEpoch }: Identity): number {

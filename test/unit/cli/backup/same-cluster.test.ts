@@ -21,7 +21,7 @@ function backupOf({ identity, directories = "" }: Source): Manifest {
   const feed = { bucket: parseBucketName("b"), prefix: EMPTY_BYTES };
   const cursor = cursorText(
     { feed, clusterConfig: {}, members: [...members.keys()] },
-    { since: 1, fence: 1 as HlcTimestamp, members },
+    { since: 1, deliveredUpTo: 1 as HlcTimestamp, members },
   );
   const buckets = [{ cursor: members.size === 0 ? undefined : cursor }];
   return { clusterId: "quorate", identity, buckets } as unknown as Manifest;
