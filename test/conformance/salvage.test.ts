@@ -36,7 +36,7 @@ const OWNER = { clusterId: parseClusterId("c1"), nodeId: parseNodeId("n1") };
 /** Divisible by the number of runs that write them. */
 const RECORD_COUNT = 1_998;
 /** The persisted upper limit of the node's timestamps, which must survive a salvage. */
-const CLOCK_LEASE = timestampOfMs(1_234);
+const CEILING = timestampOfMs(1_234);
 const VALUE = "v".repeat(300);
 const ALL = { after: recordKeyPrefix(0), before: recordKeyPrefix(256) };
 const PAGE = { entriesMax: 100_000, bytesMax: 64 * 1024 * 1024 };
@@ -79,7 +79,7 @@ async function fillDatabase(parts = 3): Promise<void> {
       return { key, value: record.bytes };
     });
     await storage.batch(writes, { sync: true });
-    await storage.batch([Directory.leaseWrite(CLOCK_LEASE)], { sync: true });
+    await storage.batch([Directory.ceilingWrite(CEILING)], { sync: true });
     await storage.close();
   }
 }
@@ -153,7 +153,7 @@ describe("an intact database", () => {
       gaps: 0,
       setAside: "db.damaged-1",
     });
-    // Of the node's metadata, only the clock lease is carried over.
+    // Of the node's metadata, only the timestamp ceiling is carried over.
     expect(await Directory.ownership(OWNER, storage)).toBe("unknown");
     const directory = await Directory.open(OWNER, {
       clock: systemClock,
@@ -162,7 +162,7 @@ describe("an intact database", () => {
       rng: new SeededRng(2),
     });
     expect(directory.isNew).toBe(true);
-    expect(directory.lease).toBe(CLOCK_LEASE);
+    expect(directory.ceiling).toBe(CEILING);
     expect(directory.state.position).toBe(0);
     await storage.close();
     await (await openStorage()).close();
@@ -310,7 +310,7 @@ describe("salvage of corrupt data", () => {
     await fillDatabase(1);
     const [log = ""] = await filesMatching(/\.log$/);
     const content = await readFile(log);
-    // This damages only the last write, which is the clock lease and not a record.
+    // This damages only the last write, which is the timestamp ceiling and not a record.
     await writeFile(log, content.subarray(0, content.length - 20));
     const storage = await openStorage({ salvage: true });
     expect(await countRecords(storage)).toBe(RECORD_COUNT);
@@ -366,7 +366,7 @@ describe("a salvage that fails", () => {
       telemetry,
       ownership: () => Promise.resolve("own" as const),
       async copyRecords({ to }: { to: Storage }) {
-        await to.batch([Directory.leaseWrite(CLOCK_LEASE)], { sync: true });
+        await to.batch([Directory.ceilingWrite(CEILING)], { sync: true });
         throw new StorageError(kind, "it went wrong");
       },
     };
@@ -492,7 +492,7 @@ describe("a database with out-of-order keys, which LevelDB would abort on", () =
       layout: LAYOUT,
       rng: new SeededRng(2),
     });
-    expect([directory.isNew, directory.lease]).toEqual([true, CLOCK_LEASE]);
+    expect([directory.isNew, directory.ceiling]).toEqual([true, CEILING]);
     await storage.close();
     expect((await readdir(data)).toSorted()).toEqual(["db", "db.damaged-1"]);
     await (await openStorage()).close();

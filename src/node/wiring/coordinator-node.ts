@@ -27,7 +27,7 @@ import type { MembershipOptions } from "../cluster/membership/membership.ts";
 import { MemberReplicas } from "../cluster/peers/member-replicas.ts";
 import { MissedWritesReporter } from "../maintenance/repair/missed-writes.ts";
 import type { ServedNode } from "../../ports/served-node.ts";
-import { createTemporaryActor, TimestampLease } from "../replica/store/timestamp-lease.ts";
+import { createTemporaryActor, TimestampCeiling } from "../replica/store/timestamp-ceiling.ts";
 import { UsageReports } from "../maintenance/usage/usage-reports.ts";
 import type { UsageResponse } from "../../core/usage/cluster-usage.ts";
 import type { CompactionAction, CompactionStatus } from "../../core/compaction.ts";
@@ -238,21 +238,21 @@ function createHeartbeats(
 }
 
 /**
- * A member persists an upper bound on its timestamps (its timestamp lease), so that it never repeats one under the same
- * actor, its identity as a writer. This node takes a temporary actor for each run, and so persists nothing.
+ * A member persists its timestamp ceiling, so that it never repeats a timestamp under the same actor. This node takes a
+ * temporary actor for each run, and so persists nothing.
  */
 function openEphemeralTimestamps(
   { clockOffsetMaxMs }: CoordinatorNodeOptions,
   { clock, clusterConfig, rng }: Environment,
   { guards: { checkClock } }: ClusterParts,
-): Promise<TimestampLease> {
+): Promise<TimestampCeiling> {
   const actorPrefix = (): string | undefined => temporaryActorPrefix(clusterConfig());
   const actor = createTemporaryActor({ actorPrefix, rng });
   const identity = {
     get actor(): ActorId {
       return actor();
     },
-    lease: NO_TIMESTAMP,
+    ceiling: NO_TIMESTAMP,
   };
   const modules = {
     actorPrefix,
@@ -262,7 +262,7 @@ function openEphemeralTimestamps(
     rng,
     persist: async () => {},
   };
-  return TimestampLease.open(identity, modules);
+  return TimestampCeiling.open(identity, modules);
 }
 
 /** A member that was removed as dead may come back. The other members ignore it, so this node refuses it too. */

@@ -11,7 +11,7 @@ import { MirrorWorker } from "../maintenance/mirror/mirror-worker.ts";
 import { PeerSite } from "../maintenance/mirror/peer-site.ts";
 import type { Ownership } from "./ownership.ts";
 import type { Store } from "../replica/store/store.ts";
-import type { TimestampLease } from "../replica/store/timestamp-lease.ts";
+import type { TimestampCeiling } from "../replica/store/timestamp-ceiling.ts";
 import type { Hedging } from "../../coordinator/rounds/hedging.ts";
 import type { LocalSequencer } from "../../coordinator/sequencing/local-sequencer.ts";
 import type { Replicas } from "../../ports/replicas.ts";
@@ -29,7 +29,7 @@ interface MemberParts extends CommonParts {
   readonly maintenance: Maintenance;
   readonly ownership: Ownership;
   readonly store: Store;
-  readonly timestamps: TimestampLease;
+  readonly timestamps: TimestampCeiling;
   readonly hedging: Hedging;
   readonly replicas: Replicas;
   readonly sequencer: LocalSequencer;

@@ -34,7 +34,7 @@ import { firstEntries } from "../cluster/resync/resync-state.ts";
 import type { MemberStatus, ServedNode } from "../../ports/served-node.ts";
 import { StateGauges } from "./state-gauges.ts";
 import { Directory } from "../replica/store/directory.ts";
-import { TimestampLease } from "../replica/store/timestamp-lease.ts";
+import { TimestampCeiling } from "../replica/store/timestamp-ceiling.ts";
 import { Store, type StoreOptions } from "../replica/store/store.ts";
 import { isMember } from "../replica/store/stored-config.ts";
 import { Maintenance, type MaintenanceOptions } from "./maintenance.ts";
@@ -85,7 +85,7 @@ interface PersistentParts {
   readonly store: Store;
   /** The coordinator-only nodes that this member knows. Its own coordinator is in `RequestParts.coordination`. */
   readonly coordinators: Coordinators;
-  readonly timestamps: TimestampLease;
+  readonly timestamps: TimestampCeiling;
   /** The state of this node's partitions: resync, inbound transfers and tombstone GC. */
   readonly ownership: Ownership;
   readonly ballots: Ballots;
@@ -179,12 +179,12 @@ export class Node extends BaseNode implements ServedNode {
       voter: () => store.directory.voter,
     });
     const { configManager, guards, membership, running } = cluster;
-    const timestamps = await TimestampLease.open(store.directory, {
+    const timestamps = await TimestampCeiling.open(store.directory, {
       actorPrefix: () => temporaryActorPrefix(clusterConfig()),
       checkClock: guards.checkClock,
       clock,
       clockOffsetMaxMs: options.clockOffsetMaxMs,
-      persist: (lease) => store.put(Directory.leaseWrite(lease)),
+      persist: (ceiling) => store.put(Directory.ceilingWrite(ceiling)),
       rng,
     });
     const ownership = await Ownership.open(options, {

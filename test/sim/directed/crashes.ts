@@ -5,9 +5,9 @@ import { Stage, valueIn } from "./stage.ts";
 /** Schedules in which machines crash or disks fail at a chosen moment. */
 export const CRASHES: readonly Schedule[] = [
   {
-    // The coordinator is not a replica, so its clock lease is its only record of the first write.
+    // The coordinator is not a replica, so its timestamp ceiling is its only record of the first write.
     name: "after a power loss, a coordinator writes with a new actor id and higher timestamps",
-    catches: ["actor-not-renewed", "clock-lease-lost-at-restart"],
+    catches: ["actor-not-renewed", "timestamp-ceiling-lost-at-restart"],
     run: async () => {
       const stage = await Stage.open({ nodes: 4 });
       const { cluster, a, b, c, key } = stage;

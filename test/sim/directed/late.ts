@@ -35,7 +35,7 @@ export const LATE: readonly Schedule[] = [
       await cluster.run(stage.put(b, key, "before"));
       await stage.advance(100);
       const queries = stage.hold({ kind: "timestamp", leg: "response", to: a.id });
-      // Shorter than the clock lease, which would otherwise act as a second safeguard.
+      // Shorter than the timestamp ceiling, which would otherwise act as a second safeguard.
       const stale = stage.put(a, key, "stale", { timeoutMs: 40 });
       await stage.until(() => queries.count > 0, "A response to A's timestamp query is in flight.");
       a.clock.pause();

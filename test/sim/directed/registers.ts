@@ -28,7 +28,7 @@ async function raceConditionalWrites(
   // its promise.
   await cluster.run(stage.put(a, other, "another"));
   await stage.advance(1_000);
-  // This write gives A a clock lease, so that it can number the next proposal without its disk.
+  // This write gives A a timestamp ceiling, so that it can number the next proposal without its disk.
   await cluster.run(stage.put(a, other, "other"));
   cluster.cut([a], [b]);
   let unblockDisk = (): void => {};

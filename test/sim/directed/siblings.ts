@@ -20,7 +20,7 @@ const KEEP_BLIND_WRITES = { blindWrites: "sibling" } as const;
 /** A creates a version that B and C acknowledge, and loses power before its own disk has it. */
 async function writeThenLosePower(stage: Stage, value: string): Promise<void> {
   const { a, b, c, key, cluster } = stage;
-  // With a fresh clock lease, A assigns timestamps without writing to disk.
+  // With a fresh timestamp ceiling, A assigns timestamps without writing to disk.
   await cluster.run(stage.put(a, `${key} of another batch`, "before"));
   a.disk.pause = (work) => (work === "batch" ? new Promise(() => {}) : Promise.resolve());
   const result = await cluster.run(stage.put(a, key, value));

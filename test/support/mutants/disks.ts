@@ -18,12 +18,12 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     find: 'const OUTCOME_UNKNOWN = { kind: "unknown", reason: "storage-error" };',
     replace: 'const OUTCOME_UNKNOWN = { kind: "refused", reason: "stopping" };',
   },
-  "clock-lease-lost-at-restart": {
+  "timestamp-ceiling-lost-at-restart": {
     breaks:
       "a restarted node assigns timestamps from its wall clock alone, and may repeat earlier ones",
     file: "src/node/replica/store/directory",
-    find: "const lease = leaseBytes === undefined ? NO_TIMESTAMP : parseLease(leaseBytes);",
-    replace: "const lease = NO_TIMESTAMP;",
+    find: "const ceiling = ceilingBytes === undefined ? NO_TIMESTAMP : parseCeiling(ceilingBytes);",
+    replace: "const ceiling = NO_TIMESTAMP;",
   },
   "checksum-off": {
     breaks: "a stored record is trusted despite a wrong checksum",

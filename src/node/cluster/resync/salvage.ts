@@ -55,7 +55,7 @@ interface Salvage {
  * Copies the intact content of a corrupt database into a new one, page by page with fsync. It runs at startup, called
  * by `io/level/database.ts`, which handles the files. It copies, in this order:
  *
- * 1. The cluster configuration and the timestamp lease (an upper limit on the timestamps that this node has assigned).
+ * 1. The cluster configuration and the timestamp ceiling.
  * 2. What this node remembers of its peers' data directories (`PEERS`), by which they detect their own data loss.
  * 3. The records that are stored under their own key (`RECORDS`), if their checksum is valid.
  * 4. Likewise the large records (`VALUE_RANGE`), which have only their metadata under their own key.
@@ -77,14 +77,14 @@ export async function salvageDatabase({
   progress,
 }: Salvage): Promise<SalvageCount> {
   const count = { kept: 0, damaged: 0, gaps: 0 };
-  const lease = await Directory.leaseOf(from);
+  const ceiling = await Directory.ceilingOf(from);
   const clusterConfig = await salvageClusterConfig(from);
   // An `--accept-data-loss` from before the corruption must not cover it.
   const [consent] = await from.getMany([CONSENT_KEY]).catch(() => []);
   const entries = [
     lossWrite(),
     ...(consent === undefined ? [] : [{ key: CONSENT_KEY, value: consent }]),
-    ...(lease === undefined ? [] : [Directory.leaseWrite(lease)]),
+    ...(ceiling === undefined ? [] : [Directory.ceilingWrite(ceiling)]),
     ...(clusterConfig === undefined ? [] : [clusterConfig]),
   ];
   // Uses fsync, because a new database may fail to open if it loses power before its first synced write.

@@ -32,7 +32,7 @@ const COUNTER_STEP_MAX = 4_096;
 /** How many past runs are remembered. Rollback detection is less precise for a peer that was down for more of them. */
 const RUNS_MAX = 64;
 const IDENTITY_KEY = metaKey("identity");
-const LEASE_KEY = metaKey("lease");
+const CEILING_KEY = metaKey("lease");
 const POSITION_KEY = metaKey("position");
 /** Far more than a node's metadata entries: about a dozen, plus one for each peer. */
 const ENTRIES_MAX = { entriesMax: 10_000, bytesMax: 64 * 1024 * 1024 };
@@ -104,8 +104,8 @@ interface DirectoryModules {
  * a data loss (`replaceId`), and whenever such versions are deleted or may be missing (`renewActor`).
  */
 export class Directory {
-  /** The timestamp lease: a stored upper bound on the timestamps of earlier runs. This run must assign higher ones. */
-  readonly lease: HlcTimestamp;
+  /** The timestamp ceiling of the earlier runs. This run must assign higher timestamps. */
+  readonly ceiling: HlcTimestamp;
   /** This start created the data directory. */
   readonly isNew: boolean;
   /** This start created it from the records of a corrupt database. */
@@ -124,14 +124,14 @@ export class Directory {
 
   private constructor(
     modules: DirectoryModules,
-    found: { identity: Identity; lease: HlcTimestamp; position: number; start: Start },
+    found: { identity: Identity; ceiling: HlcTimestamp; position: number; start: Start },
   ) {
     this.#modules = modules;
     this.#identity = found.identity;
     this.#actor = actorOf(found.identity);
     this.#format = found.identity.format;
     this.#position = found.position;
-    this.lease = found.lease;
+    this.ceiling = found.ceiling;
     this.isNew = found.start !== "continued";
     this.isSalvaged = found.start === "salvaged";
   }
@@ -147,9 +147,9 @@ export class Directory {
   ): Promise<Directory> {
     const { storage, rng, layout, acceptLayout = false, firstEntries = [] } = modules;
     const nowMs = modules.clock.wallMs();
-    const [identityBytes, leaseBytes, positionBytes] = await storage.getMany([
+    const [identityBytes, ceilingBytes, positionBytes] = await storage.getMany([
       IDENTITY_KEY,
-      LEASE_KEY,
+      CEILING_KEY,
       POSITION_KEY,
     ]);
     const found = identityBytes === undefined ? undefined : parseIdentity(identityBytes);
@@ -164,7 +164,7 @@ export class Directory {
     const isNew = start !== "continued";
     // The identity that this run continues.
     const before = isNew ? undefined : found;
-    const lease = leaseBytes === undefined ? NO_TIMESTAMP : parseLease(leaseBytes);
+    const ceiling = ceilingBytes === undefined ? NO_TIMESTAMP : parseCeiling(ceilingBytes);
     const position = isNew || positionBytes === undefined ? 0 : parsePosition(positionBytes);
     // A reinitialised data directory loses the metadata of its previous cluster below, including finalisation.
     const isFinal = modules.isFinal === true && start !== "reinitialised";
@@ -191,7 +191,7 @@ export class Directory {
     if (start === "salvaged" || wereTreesIgnored) writes.push(STALE_TREES);
     // Uses fsync, because a new database fails to open if it loses power before its first synced write.
     await storage.batch(writes, { sync: true });
-    return new Directory(modules, { identity, lease, position, start });
+    return new Directory(modules, { identity, ceiling, position, start });
   }
 
   /**
@@ -213,18 +213,18 @@ export class Directory {
     }
   }
 
-  /** The stored timestamp lease, which a replacement data directory must stay above; undefined if it cannot be read. */
-  static async leaseOf(storage: StorageReader): Promise<HlcTimestamp | undefined> {
+  /** The timestamp ceiling, which a replacement data directory must stay above; undefined if it cannot be read. */
+  static async ceilingOf(storage: StorageReader): Promise<HlcTimestamp | undefined> {
     try {
-      const [bytes] = await storage.getMany([LEASE_KEY]);
-      return bytes === undefined ? undefined : parseLease(bytes);
+      const [bytes] = await storage.getMany([CEILING_KEY]);
+      return bytes === undefined ? undefined : parseCeiling(bytes);
     } catch {
       return undefined;
     }
   }
 
-  static leaseWrite(lease: HlcTimestamp): StorageWrite {
-    return { key: LEASE_KEY, value: encodeMeta(LEASE_KEY, lease) };
+  static ceilingWrite(ceiling: HlcTimestamp): StorageWrite {
+    return { key: CEILING_KEY, value: encodeMeta(CEILING_KEY, ceiling) };
   }
 
   get actor(): ActorId {
@@ -344,7 +344,7 @@ export class Directory {
   /**
    * Records a clean shutdown, so that the next start keeps the actor. Call this after the last commit.
    *
-   * @param lastAssigned replaces the timestamp lease, so that the next start need not wait for the rest of it
+   * @param lastAssigned replaces the timestamp ceiling, so that the next start need not wait for the clock to pass it
    * @param hasCapacity false if the disk is too full for a flush
    */
   async close(lastAssigned: HlcTimestamp, { hasCapacity = true } = {}): Promise<void> {
@@ -352,7 +352,7 @@ export class Directory {
     const { storage } = this.#modules;
     // The next start then has no log to replay, and buffered batches in an earlier log are durable too.
     if (hasCapacity) await storage.flush();
-    await storage.batch([clean, Directory.leaseWrite(lastAssigned)], { sync: true });
+    await storage.batch([clean, Directory.ceilingWrite(lastAssigned)], { sync: true });
   }
 }
 
@@ -470,10 +470,10 @@ function isPlacement(value: unknown): boolean {
   return typeof fields.get("hash") === "number" && typeof fields.get("members") === "string";
 }
 
-function parseLease(bytes: Uint8Array): HlcTimestamp {
-  const value = decodeMeta(LEASE_KEY, bytes);
+function parseCeiling(bytes: Uint8Array): HlcTimestamp {
+  const value = decodeMeta(CEILING_KEY, bytes);
   if (typeof value !== "number" || !isTimestamp(value)) {
-    throw damagedEntry("timestamp lease");
+    throw damagedEntry("timestamp ceiling");
   }
   return value;
 }
@@ -507,13 +507,13 @@ function placementOf({ epoch, members }: Layout): Placement {
 
 /**
  * Deletes the metadata of the previous cluster when a data directory is reinitialised. Above all, an old configuration
- * with a higher version would replace the members' own. The timestamp lease is kept, because timestamps must keep
+ * with a higher version would replace the members' own. The timestamp ceiling is kept, because timestamps must keep
  * increasing.
  */
 async function metadataDeletions(storage: Storage): Promise<readonly StorageWrite[]> {
   const { entries } = await storage.scan(META_RANGE, ENTRIES_MAX);
   return entries
-    .filter(({ key }) => !equalBytes(key, LEASE_KEY))
+    .filter(({ key }) => !equalBytes(key, CEILING_KEY))
     .map(({ key }) => ({ key, value: undefined }));
 }
 

@@ -28,7 +28,7 @@ interface Run {
   end(how: "close" | "kill" | "losePower"): Promise<void>;
 }
 
-/** The last assigned timestamp, which a clean stop stores as `directory.lease`. */
+/** The last assigned timestamp, which a clean stop stores as `directory.ceiling`. */
 const LAST_TIMESTAMP = timestampOfMs(42);
 
 let seed = 0;
@@ -74,7 +74,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
     const [one, other] = [await open(new MemoryDisk()), await open(new MemoryDisk())];
     expect(one.directory.actor).toMatch(/^[0-9a-f]{16}00000001$/);
     expect(other.directory.actor).not.toBe(one.directory.actor);
-    expect(one.directory.lease).toBe(NO_TIMESTAMP);
+    expect(one.directory.ceiling).toBe(NO_TIMESTAMP);
   });
 
   test("is unchanged by clean restarts", async () => {
@@ -84,7 +84,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
     for (let i = 0; i < 3; i++) {
       const next = await open(disk);
       expect(next.directory.actor).toBe(first.directory.actor);
-      expect(next.directory.lease).toBe(LAST_TIMESTAMP);
+      expect(next.directory.ceiling).toBe(LAST_TIMESTAMP);
       await next.end("close");
     }
   });
@@ -183,14 +183,14 @@ describe("a data directory's actor id (the writer's identity in version vectors)
   });
 });
 
-describe("the stored upper limit on assigned timestamps (the timestamp lease)", () => {
+describe("the stored upper limit on assigned timestamps (the timestamp ceiling)", () => {
   test("survives a power loss", async () => {
     const disk = new MemoryDisk();
     const storage = await disk.open();
     await Directory.open(OWNER, { clock, storage, layout: LAYOUT, rng: new SeededRng(1) });
-    await storage.batch([Directory.leaseWrite(timestampOfMs(1_234))], { sync: true });
+    await storage.batch([Directory.ceilingWrite(timestampOfMs(1_234))], { sync: true });
     disk.losePower();
-    expect((await open(disk)).directory.lease).toBe(timestampOfMs(1_234));
+    expect((await open(disk)).directory.ceiling).toBe(timestampOfMs(1_234));
   });
 
   test("is lowered to the last assigned timestamp by a clean stop", async () => {
@@ -202,10 +202,10 @@ describe("the stored upper limit on assigned timestamps (the timestamp lease)", 
       layout: LAYOUT,
       rng: new SeededRng(1),
     });
-    await storage.batch([Directory.leaseWrite(timestampOfMs(1_234))], { sync: true });
+    await storage.batch([Directory.ceilingWrite(timestampOfMs(1_234))], { sync: true });
     await directory.close(timestampOfMs(1_100));
     await storage.close();
-    expect((await open(disk)).directory.lease).toBe(timestampOfMs(1_100));
+    expect((await open(disk)).directory.ceiling).toBe(timestampOfMs(1_100));
   });
 });
 
@@ -399,7 +399,7 @@ describe("opening a data directory fails without writing", () => {
   );
 
   test.each([-1, 0.5, 2 ** 53, "1", null, { timestamp: 1 }])(
-    "if its stored timestamp lease is the invalid value %j",
+    "if its stored timestamp ceiling is the invalid value %j",
     async (lease) => {
       const disk = await usedDisk();
       const { key } = entryOf(disk, "lease");

@@ -15,15 +15,15 @@ import type { Rng } from "../../../ports/rng.ts";
 import type { Timestamps } from "../../../ports/timestamps.ts";
 import { StorageError } from "../../../ports/storage.ts";
 
-/** How far ahead of the clock the stored lease reaches. A restart waits for at most this long. */
-const LEASE_MS = 200;
-const LEASE_TIMESTAMPS = LEASE_MS * TIMESTAMPS_PER_MS;
-/** How long `assignPromptly` waits for a lease to be stored before it proceeds without one. */
+/** How far ahead of the clock the stored ceiling reaches. A restart waits for at most this long. */
+const HEADROOM_MS = 200;
+const HEADROOM_TIMESTAMPS = HEADROOM_MS * TIMESTAMPS_PER_MS;
+/** How long `assignPromptly` waits for a ceiling to be stored before it proceeds without one. */
 const WAIT_MS_MAX = 100;
 /** The limit on waiters, about 50 MB. Operations time out, but their waits last until the disk responds. */
 const WAITING_MAX = 65_536;
 
-interface TimestampLeaseModules {
+interface TimestampCeilingModules {
   readonly clock: Clock;
   readonly rng: Rng;
   /** How far ahead another node's clock can be without being considered skewed. */
@@ -34,8 +34,8 @@ interface TimestampLeaseModules {
    * @throws KvError `clock-unsafe`
    */
   readonly checkClock: () => void;
-  /** Stores the lease with fsync. */
-  readonly persist: (lease: HlcTimestamp) => Promise<void>;
+  /** Stores the ceiling with fsync. */
+  readonly persist: (ceiling: HlcTimestamp) => Promise<void>;
   /** How a temporary actor begins: `temporaryActorPrefix` of the current configuration. */
   readonly actorPrefix: () => string | undefined;
 }
@@ -44,7 +44,7 @@ interface TimestampLeaseModules {
 export function createTemporaryActor({
   actorPrefix,
   rng,
-}: Pick<TimestampLeaseModules, "actorPrefix" | "rng">): () => ActorId {
+}: Pick<TimestampCeilingModules, "actorPrefix" | "rng">): () => ActorId {
   const random = parseActorId(hex(rng.bytes(ACTOR_BYTES)));
   let prefixed: ActorId | undefined;
   return () => {
@@ -59,54 +59,54 @@ export function createTemporaryActor({
 /**
  * Assigns the HLC timestamps of the writes that this node coordinates.
  *
- * What must hold: this clock never returns a timestamp twice for one actor (the writer identity of a data directory),
- * even across a restart. Say n1 writes the sibling A at timestamp 500, which reaches only n2, and restarts with its
- * clock set back. If it then wrote B at 500 too, two values would have one identity, and a merge would drop one. (An
- * `lww` write may instead take the successor of its key's newest timestamp. Such ties are broken by write id.)
+ * What must hold: this clock never returns a timestamp twice for one actor, even across a restart. Say n1 writes the
+ * sibling A at timestamp 500, which reaches only n2, and restarts with its clock set back. If it then wrote B at 500
+ * too, two values would have one identity, and a merge would drop one. (An `lww` write may instead take the successor
+ * of its key's newest timestamp. Such ties are broken by write id.)
  *
- * Storing every timestamp would cost an fsync per write. So the node stores a lease: an upper limit, `LEASE_MS` ahead
- * of its clock. It assigns only timestamps below the stored lease, and renews the lease in the background while writes
- * arrive. A restarted node continues above the lease, whatever its wall clock says.
+ * Storing every timestamp would cost an fsync per write. So the node stores a ceiling, `HEADROOM_MS` ahead of its
+ * clock. It assigns only timestamps below the stored ceiling, and renews the ceiling in the background while writes
+ * arrive. A restarted node continues above the ceiling, whatever its wall clock says.
  *
- * If the disk is too slow or too full to store a lease, `assign` waits or fails. `assignPromptly` goes on under a
+ * If the disk is too slow or too full to store a ceiling, `assign` waits or fails. `assignPromptly` goes on under a
  * temporary actor that exists only in this run, so its timestamps cannot collide with those of any other run. `lww`
  * writes use it.
  */
-export class TimestampLease implements Timestamps {
+export class TimestampCeiling implements Timestamps {
   readonly #directory: { readonly actor: ActorId };
-  readonly #modules: TimestampLeaseModules;
+  readonly #modules: TimestampCeilingModules;
   readonly #hlc: Hlc;
-  #storedLease: HlcTimestamp;
+  #storedCeiling: HlcTimestamp;
   #renewal: Promise<void> | undefined;
   /** When the current renewal started. */
   #renewingSince: Instant = 0;
   #waiterCount = 0;
-  /** The actor for versions created without a lease. No other run or node uses it. */
+  /** The actor for versions created without a ceiling. No other run or node uses it. */
   #temporaryActor: (() => ActorId) | undefined;
 
   private constructor(
-    opts: { actor: ActorId; lease: HlcTimestamp },
-    modules: TimestampLeaseModules,
+    opts: { actor: ActorId; ceiling: HlcTimestamp },
+    modules: TimestampCeilingModules,
   ) {
     this.#directory = opts;
     this.#modules = modules;
-    this.#storedLease = opts.lease;
-    this.#hlc = new Hlc(opts.lease);
+    this.#storedCeiling = opts.ceiling;
+    this.#hlc = new Hlc(opts.ceiling);
   }
 
   /**
-   * Waits until the wall clock has passed the stored lease, for at most `LEASE_MS`. Timestamps continue above the
-   * lease, and would otherwise start ahead of the clock.
+   * Waits until the wall clock has passed the stored ceiling, for at most `HEADROOM_MS`. Timestamps continue above the
+   * ceiling, and would otherwise start ahead of the clock.
    *
    * @param opts the data directory. The object is kept, because its `actor` can change.
    */
   static async open(
-    opts: { actor: ActorId; lease: HlcTimestamp },
-    modules: TimestampLeaseModules,
-  ): Promise<TimestampLease> {
-    const aheadMs = opts.lease / TIMESTAMPS_PER_MS - modules.clock.wallMs();
-    if (aheadMs > 0) await sleep(modules.clock, Math.min(aheadMs, LEASE_MS));
-    return new TimestampLease(opts, modules);
+    opts: { actor: ActorId; ceiling: HlcTimestamp },
+    modules: TimestampCeilingModules,
+  ): Promise<TimestampCeiling> {
+    const aheadMs = opts.ceiling / TIMESTAMPS_PER_MS - modules.clock.wallMs();
+    if (aheadMs > 0) await sleep(modules.clock, Math.min(aheadMs, HEADROOM_MS));
+    return new TimestampCeiling(opts, modules);
   }
 
   /** Can change during a run: `Directory` renews it if `siblings` versions that it created may have left the disk. */
@@ -133,12 +133,12 @@ export class TimestampLease implements Timestamps {
   }
 
   /**
-   * Called when a write begins. Renews in the background once less than half of the lease is left, so that under steady
-   * writes an fsync of up to `LEASE_MS / 2` delays none of them.
+   * Called when a write begins. Renews in the background once less than half of the headroom is left, so that under
+   * steady writes an fsync of up to `HEADROOM_MS / 2` delays none of them.
    */
   prepare(): void {
     if (this.#renewal !== undefined) return;
-    if (this.#headroom(this.#modules.clock.wallMs()) < LEASE_TIMESTAMPS / 2) {
+    if (this.#headroom(this.#modules.clock.wallMs()) < HEADROOM_TIMESTAMPS / 2) {
       this.#renew().catch(() => {
         // The commit queue has reported the error, and the next assignment will run into it again.
       });
@@ -147,7 +147,7 @@ export class TimestampLease implements Timestamps {
 
   assign(): HlcTimestamp | Promise<HlcTimestamp> {
     this.#modules.checkClock();
-    // Read the clock once. The process may stall between two readings, and the second might be past the lease.
+    // Read the clock once. The process may stall between two readings, and the second might be past the ceiling.
     const wallMs = this.#modules.clock.wallMs();
     return this.#headroom(wallMs) > 0 ? this.#hlc.assign(wallMs) : this.#assignAfterRenewal();
   }
@@ -160,13 +160,13 @@ export class TimestampLease implements Timestamps {
       return { timestamp: this.#hlc.assign(wallMs), actor: this.actor };
     // Do not wait for a hanging disk, or every write would leave a waiter behind.
     const isHanging = this.#renewal !== undefined && this.#waitLeftMs <= 0;
-    return isHanging ? this.#assignWithoutLease(wallMs) : this.#assignOrFallBack();
+    return isHanging ? this.#assignWithoutCeiling(wallMs) : this.#assignOrFallBack();
   }
 
-  /** Waits up to `WAIT_MS_MAX` for a new lease, and then falls back to the temporary actor. */
+  /** Waits up to `WAIT_MS_MAX` for a new ceiling, and then falls back to the temporary actor. */
   async #assignOrFallBack(): Promise<Dot> {
     const { checkClock, clock } = this.#modules;
-    const leased = this.#assignAfterRenewal().catch((error: unknown) => {
+    const assigned = this.#assignAfterRenewal().catch((error: unknown) => {
       if (error instanceof StorageError) return undefined;
       throw error;
     });
@@ -174,13 +174,13 @@ export class TimestampLease implements Timestamps {
     const timeout = new Promise<undefined>((resolve) => {
       timer = clock.after(Math.max(0, this.#waitLeftMs), () => resolve(undefined));
     });
-    const timestamp = await Promise.race([leased, timeout]).finally(() => timer?.cancel());
+    const timestamp = await Promise.race([assigned, timeout]).finally(() => timer?.cancel());
     if (timestamp !== undefined) return { timestamp, actor: this.actor };
     checkClock();
-    return this.#assignWithoutLease(clock.wallMs());
+    return this.#assignWithoutCeiling(clock.wallMs());
   }
 
-  #assignWithoutLease(wallMs: number): Dot {
+  #assignWithoutCeiling(wallMs: number): Dot {
     this.#temporaryActor ??= createTemporaryActor(this.#modules);
     return { timestamp: this.#hlc.assign(wallMs), actor: this.#temporaryActor() };
   }
@@ -190,32 +190,32 @@ export class TimestampLease implements Timestamps {
     return this.#renewingSince + WAIT_MS_MAX - this.#modules.clock.now();
   }
 
-  /** Assigns after renewing the lease. If the clock has passed the new lease by then, the timestamp lags behind it. */
+  /** Assigns after renewing the ceiling. If the clock has passed the new ceiling by then, the timestamp lags behind it. */
   async #assignAfterRenewal(): Promise<HlcTimestamp> {
     if (this.#waiterCount >= WAITING_MAX) {
       throw new StorageError(
         "io",
-        "too many writes are waiting for the timestamp lease to be stored",
+        "too many writes are waiting for the timestamp ceiling to be stored",
       );
     }
     this.#waiterCount += 1;
     try {
       // A renewal that was already running may not reach far enough, or other waiters may have used it up.
       do await this.#renew();
-      while (this.#hlc.last + 1 >= this.#storedLease);
+      while (this.#hlc.last + 1 >= this.#storedCeiling);
     } finally {
       this.#waiterCount -= 1;
     }
     this.#modules.checkClock();
-    const lastMs = msOfTimestamp((this.#storedLease - 1) as HlcTimestamp);
+    const lastMs = msOfTimestamp((this.#storedCeiling - 1) as HlcTimestamp);
     const timestamp = this.#hlc.assign(Math.min(this.#modules.clock.wallMs(), lastMs));
-    assert(timestamp < this.#storedLease, "a timestamp is below the stored lease");
+    assert(timestamp < this.#storedCeiling, "a timestamp is below the stored ceiling");
     return timestamp;
   }
 
-  /** The number of timestamps left before the lease runs out. */
+  /** The number of timestamps left below the ceiling. */
   #headroom(wallMs: number): number {
-    return this.#storedLease - this.#nextTimestamp(wallMs);
+    return this.#storedCeiling - this.#nextTimestamp(wallMs);
   }
 
   #nextTimestamp(wallMs: number): number {
@@ -225,17 +225,17 @@ export class TimestampLease implements Timestamps {
   #renew(): Promise<void> {
     if (this.#renewal !== undefined) return this.#renewal;
     this.#renewingSince = this.#modules.clock.now();
-    this.#renewal = this.#persistLease().finally(() => {
+    this.#renewal = this.#persistCeiling().finally(() => {
       this.#renewal = undefined;
     });
     return this.#renewal;
   }
 
-  async #persistLease(): Promise<void> {
+  async #persistCeiling(): Promise<void> {
     this.#modules.checkClock();
-    const lease = (this.#nextTimestamp(this.#modules.clock.wallMs()) +
-      LEASE_TIMESTAMPS) as HlcTimestamp;
-    await this.#modules.persist(lease);
-    this.#storedLease = lease;
+    const ceiling = (this.#nextTimestamp(this.#modules.clock.wallMs()) +
+      HEADROOM_TIMESTAMPS) as HlcTimestamp;
+    await this.#modules.persist(ceiling);
+    this.#storedCeiling = ceiling;
   }
 }

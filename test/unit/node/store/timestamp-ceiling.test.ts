@@ -1,4 +1,4 @@
-// A node stores an upper limit (the timestamp lease) before it assigns timestamps below it, so that a
+// A node stores an upper limit (the timestamp ceiling) before it assigns timestamps below it, so that a
 // restart never reuses one. A dot is an actor id plus a timestamp.
 
 import fc from "fast-check";
@@ -12,7 +12,7 @@ import {
 import { sleep } from "../../../../src/ports/clock.ts";
 import { StorageError } from "../../../../src/ports/storage.ts";
 import { dotText, type Dot } from "../../../../src/core/version/dot.ts";
-import { TimestampLease } from "../../../../src/node/replica/store/timestamp-lease.ts";
+import { TimestampCeiling } from "../../../../src/node/replica/store/timestamp-ceiling.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import {
   VirtualTime,
@@ -21,43 +21,43 @@ import {
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 import { ACTOR } from "../support.ts";
 
-// How far ahead of the clock a new lease reaches.
-const LEASE_MS = 200;
+// How far ahead of the clock a new ceiling reaches.
+const HEADROOM_MS = 200;
 
-/** Simulates a disk that stores a lease after `persistMs`. A crash loses a lease that is not yet stored. */
+/** Simulates a disk that stores a ceiling after `persistMs`. A crash loses a ceiling that is not yet stored. */
 class Harness {
   readonly time = new VirtualTime({ drain });
   readonly persisted: HlcTimestamp[] = [];
   persistMs = 0;
   isFull = false;
-  /** The furthest that a requested lease was ahead of the next timestamp, in timestamp units. */
+  /** The furthest that a requested ceiling was ahead of the next timestamp, in timestamp units. */
   maxLead = 0;
   clock!: VirtualClock;
-  timestamps!: TimestampLease;
+  timestamps!: TimestampCeiling;
   /** The timestamps of all runs, in the order in which they were assigned. */
   readonly assigned: HlcTimestamp[] = [];
-  #lease: HlcTimestamp = NO_TIMESTAMP;
+  #ceiling: HlcTimestamp = NO_TIMESTAMP;
   readonly #rng = new SeededRng(1);
 
   async start(): Promise<void> {
     const wallOffsetMs = this.clock?.wallOffsetMs ?? 0;
     const clock = this.time.clock({ wallOffsetMs });
     this.clock = clock;
-    const opening = TimestampLease.open(
-      { actor: ACTOR, lease: this.#lease },
+    const opening = TimestampCeiling.open(
+      { actor: ACTOR, ceiling: this.#ceiling },
       {
         clock,
         actorPrefix: () => "0123abcd",
         rng: this.#rng,
         clockOffsetMaxMs: 500,
         checkClock: () => {},
-        persist: async (lease) => {
+        persist: async (ceiling) => {
           const next = Math.max(timestampOfMs(clock.wallMs()), this.timestamps.lastAssigned + 1);
-          this.maxLead = Math.max(this.maxLead, lease - next);
+          this.maxLead = Math.max(this.maxLead, ceiling - next);
           if (this.persistMs > 0) await sleep(clock, this.persistMs);
           if (this.isFull) throw new StorageError("no-space", "the disk is full");
-          this.persisted.push(lease);
-          this.#lease = lease;
+          this.persisted.push(ceiling);
+          this.#ceiling = ceiling;
         },
       },
     );
@@ -66,7 +66,7 @@ class Harness {
 
   /** A clean stop, as in Directory.close: the next run continues from the last timestamp. */
   stop(): void {
-    this.#lease = this.timestamps.lastAssigned;
+    this.#ceiling = this.timestamps.lastAssigned;
     this.clock.stop();
   }
 
@@ -94,7 +94,7 @@ async function open(): Promise<Harness> {
   return harness;
 }
 
-describe("assigning timestamps below a stored upper limit (the lease)", () => {
+describe("assigning timestamps below a stored upper limit (the ceiling)", () => {
   test("timestamps follow the wall clock", async () => {
     const harness = await open();
     for (let i = 0; i < 5; i++) {
@@ -109,7 +109,7 @@ describe("assigning timestamps below a stored upper limit (the lease)", () => {
     for (let i = 1; i <= 3 * TIMESTAMPS_PER_MS; i++) expect(await harness.assign()).toBe(first + i);
   });
 
-  test("one stored lease covers a burst of timestamps and the following 200 ms", async () => {
+  test("one stored ceiling covers a burst of timestamps and the following 200 ms", async () => {
     const harness = await open();
     harness.persistMs = 5;
     const burst = Array.from({ length: 500 }, async () => harness.timestamps.assign());
@@ -124,7 +124,7 @@ describe("assigning timestamps below a stored upper limit (the lease)", () => {
     expect(harness.persisted).toHaveLength(1);
   });
 
-  test("prepare() renews the lease in the background, so assign() never waits", async () => {
+  test("prepare() renews the ceiling in the background, so assign() never waits", async () => {
     const harness = await open();
     harness.persistMs = 20;
     await harness.assign();
@@ -138,7 +138,7 @@ describe("assigning timestamps below a stored upper limit (the lease)", () => {
   });
 
   test.each([0, 1, 100, 199, 200, 201, 1_000, 60_000])(
-    "a timestamp is assigned even if storing the lease takes %i ms",
+    "a timestamp is assigned even if storing the ceiling takes %i ms",
     async (persistMs) => {
       const harness = await open();
       harness.persistMs = persistMs;
@@ -149,7 +149,7 @@ describe("assigning timestamps below a stored upper limit (the lease)", () => {
     },
   );
 
-  test("every timestamp is below the stored lease", async () => {
+  test("every timestamp is below the stored ceiling", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.record({ waitMs: fc.nat(300), jumpMs: fc.integer({ min: -500, max: 500 }) }), {
@@ -171,7 +171,7 @@ describe("assigning timestamps below a stored upper limit (the lease)", () => {
     );
   });
 
-  test("a timestamp stays below the stored lease even if the process pauses during assign()", async () => {
+  test("a timestamp stays below the stored ceiling even if the process pauses during assign()", async () => {
     const harness = await open();
     await harness.assign();
     const { clock } = harness;
@@ -198,11 +198,11 @@ describe("assigning timestamps below a stored upper limit (the lease)", () => {
     expect(await harness.assign()).toBeGreaterThan(timestamps.at(-1) ?? NO_TIMESTAMP);
   });
 
-  test("assign() fails if the lease cannot be stored, and the next call retries", async () => {
+  test("assign() fails if the ceiling cannot be stored, and the next call retries", async () => {
     const time = new VirtualTime({ drain });
     let broken = true;
-    const timestamps = await TimestampLease.open(
-      { actor: ACTOR, lease: NO_TIMESTAMP },
+    const timestamps = await TimestampCeiling.open(
+      { actor: ACTOR, ceiling: NO_TIMESTAMP },
       {
         clock: time.clock(),
         actorPrefix: () => undefined,
@@ -223,7 +223,7 @@ describe("assigning a timestamp and actor id (writer identity) without blocking 
   const assignDot = (harness: Harness): Promise<Dot> =>
     harness.time.settled(Promise.resolve(harness.timestamps.assignPromptly()));
 
-  test("uses the node's own actor id while leases can be stored", async () => {
+  test("uses the node's own actor id while ceilings can be stored", async () => {
     const harness = await open();
     harness.persistMs = 20;
     for (let i = 0; i < 5; i++) {
@@ -302,10 +302,10 @@ describe("at startup", () => {
     for (const aheadMs of [-5, 0, 1, 150, 200, 3_600_000]) {
       const time = new VirtualTime({ drain });
       const clock = time.clock();
-      const lease = timestampOfMs(clock.wallMs() + aheadMs);
+      const ceiling = timestampOfMs(clock.wallMs() + aheadMs);
       const persist = (): Promise<void> => Promise.resolve();
-      const opening = TimestampLease.open(
-        { actor: ACTOR, lease },
+      const opening = TimestampCeiling.open(
+        { actor: ACTOR, ceiling },
         {
           actorPrefix: () => undefined,
           clock,
@@ -316,7 +316,7 @@ describe("at startup", () => {
         },
       );
       await time.settled(opening);
-      expect(time.now()).toBe(Math.min(Math.max(aheadMs, 0), LEASE_MS));
+      expect(time.now()).toBe(Math.min(Math.max(aheadMs, 0), HEADROOM_MS));
     }
   });
 });
@@ -340,7 +340,7 @@ describe("across restarts", () => {
       arbitrary: fc.record({
         kind: fc.constant("restart" as const),
         how: fc.constantFrom("crash" as const, "stop" as const),
-        /** A crash in the middle of storing a lease. */
+        /** A crash in the middle of storing a ceiling. */
         midway: fc.boolean(),
       }),
     },
@@ -376,7 +376,7 @@ describe("across restarts", () => {
           }
           await harness.assign();
           expect(harness.outOfOrder).toEqual([]);
-          expect(harness.maxLead).toBeLessThanOrEqual(LEASE_MS * TIMESTAMPS_PER_MS);
+          expect(harness.maxLead).toBeLessThanOrEqual(HEADROOM_MS * TIMESTAMPS_PER_MS);
         },
       ),
       { numRuns: 300 },
