@@ -1,11 +1,10 @@
 import { LocalSequencer } from "../../coordinator/sequencing/local-sequencer.ts";
+import { sequencerWatermark, windowLimitsOf } from "../../coordinator/sequencing/upgrade-rules.ts";
 import { Hedging, type HedgingOptions } from "../../coordinator/rounds/hedging.ts";
 import { msOfTimestamp, NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { isFinal, temporaryActorPrefix } from "../../core/layout/finalisation.ts";
+import { temporaryActorPrefix } from "../../core/layout/finalisation.ts";
 import type { MemberReleaseInfo } from "../../core/layout/member-releases.ts";
-import { FEATURES } from "../../core/releases/features.ts";
 import type { UpgradeView } from "../../ports/node-view.ts";
 import type { Storage } from "../../ports/storage.ts";
 import { BaseNode } from "./base-node.ts";
@@ -39,10 +38,7 @@ import { Store, type StoreOptions } from "../replica/store/store.ts";
 import { isMember } from "../replica/store/stored-config.ts";
 import { Maintenance, type MaintenanceOptions } from "./maintenance.ts";
 import { UsageReports } from "../maintenance/usage/usage-reports.ts";
-import {
-  INCREMENT_WINDOW_MAX,
-  type WindowLimits,
-} from "../../core/version/strong/increment-window.ts";
+import { INCREMENT_WINDOW_MAX } from "../../core/version/strong/increment-window.ts";
 import type { UsageResponse } from "../../core/usage/cluster-usage.ts";
 import type { CompactionAction, CompactionStatus } from "../../core/compaction.ts";
 import { collectCompaction } from "../maintenance/compaction/compaction-reports.ts";
@@ -286,9 +282,7 @@ export class Node extends BaseNode implements ServedNode {
     await peering.close();
     await replica.close();
     await quotaCounter.close();
-    // A clean shutdown lets the next start keep this node's actor, its identity in version vectors. That is safe only
-    // if every version that the actor created is on this disk (`isTrusted`).
-    await store.close(() => (sequencer.isTrusted ? timestamps.lastAssigned : undefined));
+    await store.close(sequencer, timestamps);
   }
 }
 
@@ -305,7 +299,6 @@ function createReplica(
     clockReading: () => timestamps.reading(),
     commits: store.commits,
     directory: store.directory,
-    // The write fence is the timestamp up to which replicas reject new writes, so that tombstones can be collected.
     fence: () => tombstoneGc.highestFence,
     clusterWatermark: () => tombstoneGc.clusterWatermark,
     history: store.history,
@@ -315,8 +308,6 @@ function createReplica(
     quarantine: store.quarantine,
     probation: resync.probation,
     soleCopies: resync.soleCopies,
-    // During a resync or a rebalance, a `siblings` value up to this timestamp that the other replicas lack is stale:
-    // they have deleted it and collected its tombstone.
     staleUpTo: (key) => ownership.staleUpTo(key),
     storage: store.storage,
     stored: store.stored,
@@ -351,17 +342,10 @@ function createRequestParts(
     clusterConfig,
     evictedWrites: store.history,
     hasAllPeerReports: () => resync.hasAllPeerReports,
-    // Records of `strong` buckets (registers) are garbage-collected only once the upgrade is finalised. Until then the
-    // watermark must not apply to them, because a proposer of release 0.5.0 may write below it.
-    highestWatermark: () =>
-      isFinal(clusterConfig(), FEATURES["register-gc"].since)
-        ? tombstoneGc.highestWatermark
-        : NO_TIMESTAMP,
+    highestWatermark: () => sequencerWatermark(clusterConfig(), tombstoneGc),
     leaseLeftMs: (key, version) => store.leases.leftMs(key, version),
-    // Entries of version vectors are pruned up to this timestamp.
     pruningWatermark: () => tombstoneGc.pruningWatermark,
     hasSpaceFor: (write) => store.space.admits(write),
-    // Why the commit queue would refuse this record, if the writes `ahead` were queued before it.
     refusalOf: (record, ahead) => store.commits.refusalOf({ record }, "client", ahead),
     renewActor: () => store.renewActor(),
     replicas,
@@ -372,7 +356,7 @@ function createRequestParts(
     timestamps,
     telemetry,
     unchangedSince: environment.current.unchangedSince,
-    windowLimits: () => windowLimitsOf(incrementWindowMax, tombstoneGc, clusterConfig()),
+    windowLimits: () => windowLimitsOf(clusterConfig(), tombstoneGc, incrementWindowMax),
   });
   const quotaCounter = new QuotaCounter({ self, clock, clusterConfig, isInSync, store, telemetry });
   const coordination = createCoordination(withShareOfOperations(options), environment, cluster, {
@@ -561,7 +545,6 @@ function memberStatusOf(options: NodeOptions, parts: NodeParts): MemberStatus {
     get isTransferring() {
       return ownership.isTransferring;
     },
-    // `arriving*` describes the partitions that a rebalance is copying to this node.
     get arriving() {
       return ownership.inboundTransfers.left;
     },
@@ -605,7 +588,7 @@ function memberStatusOf(options: NodeOptions, parts: NodeParts): MemberStatus {
       return tombstoneGcOf(options, parts, openedAt);
     },
     get timestamp() {
-      return Math.max(timestamps.lastAssigned, timestamps.reading());
+      return timestamps.current;
     },
     get space() {
       return store.space.last;
@@ -618,16 +601,4 @@ function memberStatusOf(options: NodeOptions, parts: NodeParts): MemberStatus {
       return ownership.resync.soleCopies.loss;
     },
   };
-}
-
-/**
- * The limits of a counter's write-id window: the recent increments that it remembers, to recognise their retries.
- * `hasHistory` says that all replicas keep evicted entries in their write history, which older releases do not.
- */
-function windowLimitsOf(
-  entriesMax: number,
-  { agedUpTo }: Pick<WindowLimits, "agedUpTo">,
-  config: ClusterConfig,
-): WindowLimits {
-  return { entriesMax, agedUpTo, hasHistory: isFinal(config, FEATURES.attempts.since) };
 }

@@ -235,18 +235,18 @@ export class Store implements StoreParts {
   }
 
   /**
-   * Commits the queued writes and records a clean shutdown. If a write has failed, the content of the data directory is
-   * uncertain, so no clean shutdown is recorded and the next start uses a new actor.
-   *
-   * @param lastAssigned returns the last timestamp that this node assigned, above which the next start continues; or
-   * undefined, to force a new actor. It is called after the last commit, because until then the answer may change.
+   * Commits the queued writes and records a clean shutdown, which lets the next start keep the actor. That is safe only
+   * if this disk has every version that the actor created (see `Directory`): no write has failed, and the actor is
+   * trusted. Both arguments are read after the last commit, because they may change until then.
    */
-  async close(lastAssigned: () => HlcTimestamp | undefined): Promise<void> {
+  async close(
+    actor: { readonly isTrusted: boolean },
+    timestamps: { readonly lastAssigned: HlcTimestamp },
+  ): Promise<void> {
     await this.space.close();
     const isCleanClose = await this.commits.close();
-    const last = lastAssigned();
-    if (isCleanClose && last !== undefined) {
-      await this.directory.close(last, { hasCapacity: !this.space.readOnly });
+    if (isCleanClose && actor.isTrusted) {
+      await this.directory.close(timestamps.lastAssigned, { hasCapacity: !this.space.readOnly });
     }
     await this.storage.idle();
   }

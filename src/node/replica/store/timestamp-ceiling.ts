@@ -118,6 +118,11 @@ export class TimestampCeiling implements Timestamps {
     return this.#hlc.last;
   }
 
+  /** No timestamp assigned so far is higher, even if the wall clock has been set back. */
+  get current(): number {
+    return Math.max(this.#hlc.last, this.reading());
+  }
+
   /** The wall clock as a timestamp. Nothing is assigned. */
   reading(): HlcTimestamp {
     return timestampOfMs(this.#modules.clock.wallMs());
@@ -190,7 +195,7 @@ export class TimestampCeiling implements Timestamps {
     return this.#renewingSince + WAIT_MS_MAX - this.#modules.clock.now();
   }
 
-  /** Assigns after renewing the ceiling. If the clock has passed the new ceiling by then, the timestamp lags behind it. */
+  /** Assigns after renewing the ceiling. If the clock has passed the new one by then, the timestamp lags behind it. */
   async #assignAfterRenewal(): Promise<HlcTimestamp> {
     if (this.#waiterCount >= WAITING_MAX) {
       throw new StorageError(

@@ -383,3 +383,12 @@ describe("across restarts", () => {
     );
   });
 });
+
+test("the current timestamp follows the wall clock, but not below the last assigned one", async () => {
+  const harness = await open();
+  const assigned = await harness.assign();
+  harness.clock.wallOffsetMs = -60_000;
+  expect(harness.timestamps.current).toBe(assigned);
+  harness.clock.wallOffsetMs = 60_000;
+  expect(harness.timestamps.current).toBe(timestampOfMs(harness.clock.wallMs()));
+});
