@@ -1,13 +1,13 @@
-import { IncomingMessage, ServerResponse } from "node:http";
-import { pipeline } from "node:stream";
+import { ServerResponse, type IncomingMessage } from "node:http";
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import { KvError, type Outcome } from "../../core/errors.ts";
+import { KvError } from "../../core/errors.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import { parseTraceparent, traceFields } from "../../core/trace-context.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Span, Tracer } from "../../ports/tracing.ts";
 import { OPEN_ACCESS, type RequestAccess } from "./access/request-access.ts";
-import { UNCOUNTED_BYTES_MAX, type ClientBytes, type LargeBody } from "./request/client-bytes.ts";
+import type { BodyBudget } from "./request/body-budget.ts";
+import { isCounted, isQueued, type ClientBytes } from "./request/client-bytes.ts";
 import type { HttpResponder } from "./response/http-responder.ts";
 import type { HttpDates } from "./response/http-dates.ts";
 import { PROBLEM_TYPE, problemBody, problemHeaders } from "./response/problem.ts";
@@ -17,11 +17,11 @@ import { closeLingering } from "./lingering-close.ts";
 import type { RequestHead } from "./request/request-head.ts";
 import { BufferedRequest } from "./direct/buffered-request.ts";
 import type { Instant } from "../../ports/clock.ts";
-import type { RelayedClient } from "./request/relayed-client.ts";
+import type { RequestArrival } from "./request/relayed-client.ts";
 import { RequestDelay } from "./request/request-delay.ts";
-import { receivedArrival, type SendTimes } from "./request/send-times.ts";
+import type { SendTimes } from "./request/send-times.ts";
 
-/** A body up to this size is copied behind the headers, and both are sent in one write; see `#writeBody`. */
+/** A body up to this size is copied behind the headers, and both are sent in one write; see `writeBody`. */
 const SINGLE_WRITE_BYTES_MAX = 16 * 1024;
 /**
  * A stored value may be untrusted HTML. These headers stop a browser from running its scripts or loading its resources,
@@ -50,22 +50,13 @@ type Progress = "awaits-body" | "in-progress" | "responded-early" | "responded";
  * It also does what every response needs: it adds the common headers, checks again that the user may see the result of
  * a read, and turns errors into problem documents (RFC 9457).
  *
- * It counts large bodies against the byte budget (`ClientBytes`), the limit on memory that clients can tie up:
- *
- * - Request: `readBody` first reserves the announced size (`reserveBody`), which may wait. It then counts each chunk
- *   that it has to collect from the stream (`holdBody`), which may fail. `releaseBody` undoes both.
- * - Response: `checkResponseBudget` rejects a read if the budget is exhausted. `#holdResponse` counts what is unsent.
- *
  * An exchange ends with `respond` or `openStream` (the handler's result), `fail` (the handler threw), or `refuse` (the
  * server gives up on a malformed or slow request while the handler still waits for it).
  */
 export class Exchange {
   readonly request: RequestHead;
   readonly requestId: string;
-  /**
-   * A lower bound on when the client sent the request ({@link SendTimes}). Replicas remember write ids for a limited
-   * time, so they must know how old a write may be.
-   */
+  /** A lower bound on when the client sent the request ({@link SendTimes}). */
   readonly sentAfter: Instant;
   readonly receivedAt: Instant;
   readonly delay: RequestDelay;
@@ -81,37 +72,28 @@ export class Exchange {
   /** The security headers for a response with a body. */
   securityHeaders = VALUE_SECURITY_HEADERS;
   /**
-   * A mirror replicates a bucket between clusters, called sites. With the header `Quorate-Mirror`, a client demands the
-   * site that accepts the mirror's writes. This is set for such a request, and returns an error if this site does not
-   * accept them now.
+   * With the header `Quorate-Mirror`, a client demands the site that accepts the mirror's writes. This is set for such
+   * a request, and returns an error if this site does not accept them now.
    */
   siteRefusal: (() => KvError | undefined) | undefined;
   /** The request is no longer waiting for earlier requests on its connection. */
   hasBegun = false;
+  readonly clientBytes: ClientBytes;
+  /** Set by `readBody`, and only for a large body. */
+  bodyBudget: BodyBudget | undefined;
   /** Undefined for a `BufferedRequest`. */
   readonly #incoming: IncomingMessage | undefined;
   readonly #response: HttpResponder;
   readonly #nodeClosesConnection: () => boolean;
-  readonly #clientBytes: ClientBytes;
   readonly #sendTimes: SendTimes;
-  /** The request may have waited in its socket while this process was frozen. */
-  readonly #isAfterPause: boolean;
-  readonly #hasClosedAtWorker: boolean;
+  readonly #arrival: RequestArrival;
   readonly #dates: HttpDates;
   readonly #corsHeaders: readonly string[];
-
-  // The request body.
   /** The request has no body, or the body has been read completely. */
   #hasWholeBody: boolean;
-  #heldBodyBytes = 0;
-  #releaseReservation: (() => void) | undefined;
-  #reservationWaitMs = 0;
-
-  // The response.
   #isExemptFromBudget = false;
   #isLastOnConnection: boolean;
   #stream: ResponseStream | "unopened" | "ends-when-opened" = "unopened";
-  /** {@link refuse} has responded, so the handler's own response must be dropped. */
   #isRefused = false;
   /** For the span. */
   #errorCode: string | undefined;
@@ -126,10 +108,9 @@ export class Exchange {
     sendTimes: SendTimes;
     dates: HttpDates;
     corsHeaders: readonly string[];
-    /** Set if a worker process has accepted the request and relayed it to this, the main process. */
-    relayed?: RelayedClient | undefined;
+    arrival: RequestArrival;
   }) {
-    const { request } = opts;
+    const { arrival, request } = opts;
     this.request = request;
     this.#incoming = request instanceof BufferedRequest ? undefined : request;
     this.#hasWholeBody = this.#incoming === undefined;
@@ -140,15 +121,11 @@ export class Exchange {
     this.traceparent = traceparentOf(request);
     this.#response = opts.response;
     this.#nodeClosesConnection = opts.nodeClosesConnection;
-    this.#clientBytes = opts.clientBytes;
+    this.clientBytes = opts.clientBytes;
     this.#sendTimes = opts.sendTimes;
-    const now = opts.sendTimes.now();
-    const relayed = opts.relayed && receivedArrival(opts.relayed.arrival, now);
-    this.receivedAt = relayed?.receivedAt ?? now;
-    this.sentAfter = relayed?.sentAfter ?? opts.sendTimes.sentAfter(request.socket);
-    this.#isAfterPause = relayed?.showsDelay ?? opts.sendTimes.isAfterPause(this.receivedAt);
-    this.#hasClosedAtWorker = opts.relayed?.hasClosed === true;
-    const arrival = { now, sentAfter: this.sentAfter, stallEndedAt: relayed?.stallEndedAt };
+    this.#arrival = arrival;
+    this.receivedAt = arrival.receivedAt;
+    this.sentAfter = arrival.sentAfter;
     this.delay = new RequestDelay(arrival, opts.sendTimes);
     this.#dates = opts.dates;
     this.#corsHeaders = opts.corsHeaders;
@@ -181,6 +158,11 @@ export class Exchange {
     return this.#hasWholeBody || this.incoming.complete;
   }
 
+  /** {@link refuse} has responded, so the handler's own response must be dropped. */
+  get isRefused(): boolean {
+    return this.#isRefused;
+  }
+
   /** The whole response has been handed to the operating system. */
   get isSent(): boolean {
     return this.#response.writableFinished;
@@ -195,10 +177,10 @@ export class Exchange {
    * 9112, section 9.3.2), because a client expects a write and the request after it to take effect in order.
    */
   mayOverlap(before: Exchange): boolean {
-    return before.isSent || (before.hasBegun && before.#isRead && this.#isRead);
+    return before.isSent || (before.hasBegun && before.isRead && this.isRead);
   }
 
-  get #isRead(): boolean {
+  get isRead(): boolean {
     const { method, url = "" } = this.request;
     if (method === "POST") return url.startsWith("/v1/transaction/read");
     return method === "GET" || method === "HEAD";
@@ -210,7 +192,7 @@ export class Exchange {
    */
   get hasClientClosed(): boolean {
     const { socket } = this.request;
-    return socket.readableEnded || socket.destroyed || this.#hasClosedAtWorker;
+    return socket.readableEnded || socket.destroyed || this.#arrival.hasClosed;
   }
 
   get isAbandoned(): boolean {
@@ -236,7 +218,7 @@ export class Exchange {
    * write may be meant for a removed bucket of the same name (`reused-names.ts`).
    */
   get showsDelay(): boolean {
-    return this.#isAfterPause || this.hasClientClosed;
+    return this.#arrival.isAfterPause || this.hasClientClosed;
   }
 
   /** @throws KvError from {@link siteRefusal} */
@@ -248,21 +230,11 @@ export class Exchange {
   // The request body.
 
   /**
-   * Waits until the announced size of a large body is reserved.
-   * @throws KvError `overloaded` if none becomes available in time
-   */
-  async reserveBody(body: LargeBody): Promise<void> {
-    const begun = performance.now();
-    this.#releaseReservation = await this.#clientBytes.reserve(this.incoming, body, this.user);
-    this.#reservationWaitMs = Math.round(performance.now() - begun);
-  }
-
-  /**
    * Sends `100 Continue` if the client is waiting for it. An HTTP/1.0 client would mistake it for the final response.
    */
   sendContinue(): void {
     const { headers, httpVersion } = this.request;
-    if (headers.expect !== undefined && httpVersion !== "1.0") this.#serverResponse.writeContinue();
+    if (headers.expect !== undefined && httpVersion !== "1.0") this.serverResponse.writeContinue();
   }
 
   /** @param length 0 if unknown. @returns undefined unless exactly the whole body is buffered; read the stream then */
@@ -282,31 +254,6 @@ export class Exchange {
   }
 
   /**
-   * Counts a chunk of the body against the byte budget until {@link releaseBody}.
-   * @param outcome the outcome to report in the error
-   * @returns an error if other requests have exhausted the budget; this body's own bytes never do
-   */
-  holdBody(bytes: number, outcome: Outcome): KvError | undefined {
-    const refusal = this.#clientBytes.refusal(outcome, this.user, this.#heldBodyBytes);
-    if (refusal !== undefined) return refusal;
-    this.#heldBodyBytes += bytes;
-    this.#clientBytes.holdBody(bytes, this.user);
-    return undefined;
-  }
-
-  /** The client's timeout minus the time spent waiting for byte budget. */
-  timeoutLeft(timeoutMs: number | undefined): number | undefined {
-    return timeoutMs === undefined ? undefined : Math.max(1, timeoutMs - this.#reservationWaitMs);
-  }
-
-  /** Returns the body's share of the byte budget once the request has been handled. */
-  releaseBody(): void {
-    if (this.#heldBodyBytes > 0) this.#clientBytes.releaseBody(this.#heldBodyBytes, this.user);
-    this.#heldBodyBytes = 0;
-    this.#releaseReservation?.();
-  }
-
-  /**
    * Marks a request that ends with its headers as complete. The empty read stops node:http from draining the request
    * after the response, which would cost a full set of stream events.
    */
@@ -322,7 +269,7 @@ export class Exchange {
    * @throws KvError `overloaded` if there is no byte budget for a large response
    */
   checkResponseBudget(): void {
-    const refusal = this.#clientBytes.refusal("not-applied", this.user);
+    const refusal = this.clientBytes.refusal("not-applied", this.user);
     if (refusal !== undefined) throw refusal;
   }
 
@@ -345,7 +292,7 @@ export class Exchange {
     if (this.#isRefused) return;
     // The user or the site may have lost its rights while a read waited. A write is not checked again: it has taken
     // effect by now, so its client must get the result.
-    if (status < 400 && this.#isRead) {
+    if (status < 400 && this.isRead) {
       this.access.recheck();
       this.checkSite();
     }
@@ -353,7 +300,7 @@ export class Exchange {
     if (!this.#isRequestComplete) this.#discardBody();
     this.#writeHead(status, headers, body);
     if (body === undefined || this.request.method === "HEAD") this.#response.end();
-    else this.#writeBody(body);
+    else this.writeBody(body);
   }
 
   /**
@@ -362,12 +309,7 @@ export class Exchange {
    */
   #needsResponseBudget(body: Uint8Array | string): boolean {
     if (this.#isExemptFromBudget || this.request.method !== "GET") return false;
-    return body.length > UNCOUNTED_BYTES_MAX || this.#isQueued;
-  }
-
-  /** The response is queued behind earlier ones on its connection. Many small responses can accumulate this way. */
-  get #isQueued(): boolean {
-    return this.#response.socket === null;
+    return isCounted(body.length, this.#response);
   }
 
   /** For a response that is sent while the client may still be sending the body. */
@@ -380,15 +322,12 @@ export class Exchange {
     socket.destroySoon = (): void => closeLingering(socket);
   }
 
-  /** Also notes the time: the client's next request on this connection gets its {@link sentAfter} from it. */
   #writeHead(status: number, headers: string[], body?: Uint8Array | string): void {
-    this.#sendTimes.responding(this.request.socket);
     headers.push("KV-Request-Id", this.requestId, "Server-Timing", this.timing.text());
     // node:http's cached date can be slightly old, and Last-Modified must not be later than Date.
     headers.push("Date", this.#dates.now());
     if (this.traceparent !== undefined) headers.push("traceparent", this.traceparent);
-    if (this.#isLastOnConnection || this.#nodeClosesConnection())
-      headers.push("Connection", "close");
+    this.#prepareConnection(headers);
     if (this.#corsHeaders.length > 0) headers.push(...this.#corsHeaders);
     if (body !== undefined) {
       headers.push(...this.securityHeaders);
@@ -397,6 +336,24 @@ export class Exchange {
     }
     this.#response.writeHead(status, headers);
     if (this.span !== undefined) this.#endSpan(this.span, status);
+  }
+
+  /** Starts a response that already has the common headers. Check {@link isRefused} first. */
+  writeVerbatimHead(status: number, headers: string[]): void {
+    if (!this.#isRequestComplete) {
+      // The rest of the request is discarded, so the connection cannot be reused.
+      this.#isLastOnConnection = true;
+      this.#discardBody();
+    }
+    this.#prepareConnection(headers);
+    this.#response.writeHead(status, headers);
+  }
+
+  /** Notes the time for the next request's {@link sentAfter}, and tells the client if there can be no next request. */
+  #prepareConnection(headers: string[]): void {
+    this.#sendTimes.responding(this.request.socket);
+    if (this.#isLastOnConnection || this.#nodeClosesConnection())
+      headers.push("Connection", "close");
   }
 
   /** By OpenTelemetry's conventions, a status below 500 is not an error of the server. */
@@ -410,56 +367,21 @@ export class Exchange {
    * Writes a short binary body as latin1 text, which node:http concatenates with the headers. Corking and writing
    * before `end` sends both in one plain write; `end(text)` would add an empty chunk and need a writev.
    */
-  #writeBody(body: Uint8Array | string): void {
+  writeBody(body: Uint8Array | string): void {
     if (typeof body === "string" || body.length > SINGLE_WRITE_BYTES_MAX) {
       this.#response.end(body);
-      this.#holdResponse();
+      this.clientBytes.holdUnsent(this.#response, this.request.socket, this.user);
       return;
     }
     this.#response.cork();
     this.#response.write(latin1Text(body), "latin1");
     this.#response.uncork();
     this.#response.end();
-    if (this.#isQueued) this.#holdResponse();
+    if (isQueued(this.#response))
+      this.clientBytes.holdUnsent(this.#response, this.request.socket, this.user);
   }
 
-  /** Counts the unsent part of the response against the byte budget until the client has read it. */
-  #holdResponse(): void {
-    const bytes = this.#response.writableLength;
-    if (bytes <= UNCOUNTED_BYTES_MAX && !this.#isQueued) return;
-    const { socket } = this.request;
-    if (socket.destroyed) return;
-    this.#clientBytes.holdResponse(socket, bytes, this.user);
-    this.onceSent(() => this.#clientBytes.releaseResponse(socket, bytes, this.user));
-  }
-
-  // Relayed and streamed responses.
-
-  /**
-   * In a worker process: sends the main process's response to a request that was relayed to it. That response already
-   * has the common headers. Only a request that node:http has parsed can get a stream.
-   */
-  respondRelayed(status: number, headers: string[], body: Uint8Array | IncomingMessage): void {
-    const isStream = body instanceof IncomingMessage;
-    if (this.#isRefused) {
-      if (isStream) body.destroy();
-      return;
-    }
-    if (!isStream && body.length > UNCOUNTED_BYTES_MAX && this.#isRead) this.checkResponseBudget();
-    // The rest of the request is discarded below, so the connection cannot be reused.
-    if (!this.#isRequestComplete) this.#isLastOnConnection = true;
-    // Stop forwarding the request's body, which is no longer wanted.
-    this.#incoming?.unpipe().resume();
-    if (!this.#isRequestComplete) this.#discardBody();
-    this.#sendTimes.responding(this.request.socket);
-    if (this.#isLastOnConnection || this.#nodeClosesConnection())
-      headers.push("Connection", "close");
-    this.#response.writeHead(status, headers);
-    if (!isStream) return this.#writeBody(body);
-    if (!body.complete) this.#serverResponse.flushHeaders();
-    // After a failure on either side, both are destroyed.
-    pipeline(body, this.#serverResponse, () => {});
-  }
+  // Streamed responses.
 
   /**
    * Starts a streamed response.
@@ -468,11 +390,11 @@ export class Exchange {
   openStream(headers: string[]): ResponseStream {
     if (!this.#isRefused) {
       this.#writeHead(200, [...headers, ...VALUE_SECURITY_HEADERS]);
-      this.#serverResponse.flushHeaders();
+      this.serverResponse.flushHeaders();
     }
-    const stream = new ResponseStream(this.#serverResponse, {
+    const stream = new ResponseStream(this.serverResponse, {
       socket: this.request.socket,
-      clientBytes: this.#clientBytes,
+      clientBytes: this.clientBytes,
       user: this.user,
     });
     if (this.#stream === "ends-when-opened") stream.end();
@@ -497,7 +419,7 @@ export class Exchange {
     if (this.#stream instanceof ResponseStream) this.#stream.end();
   }
 
-  get #serverResponse(): ServerResponse {
+  get serverResponse(): ServerResponse {
     if (this.#response instanceof ServerResponse) return this.#response;
     throw new Error("a buffered request cannot have a streamed response");
   }
@@ -532,13 +454,13 @@ export class Exchange {
     this.#respondWithProblem(error);
     this.#isRefused = true;
     // The handler may never finish, because node:http emits no more request events after the response.
-    this.releaseBody();
+    this.bodyBudget?.release();
   }
 
   #respondWithProblem(raised: KvError): void {
     this.exemptFromBudget();
     // A 404 is the result of a read too, so it needs the same check of the site as a value.
-    const isReadResult = raised.code === "key-not-found" && this.#isRead;
+    const isReadResult = raised.code === "key-not-found" && this.isRead;
     const siteError = isReadResult ? this.siteRefusal?.() : undefined;
     const cause = siteError ?? raised;
     // `inDoubt` changes the error's outcome to `unknown`.
@@ -555,6 +477,6 @@ export class Exchange {
 
   /** The request is a retried write, so an earlier attempt may have been applied even if this one fails. */
   get #isRetriedWrite(): boolean {
-    return !this.#isRead && Number(this.request.headers["kv-attempt"]) >= 2;
+    return !this.isRead && Number(this.request.headers["kv-attempt"]) >= 2;
   }
 }

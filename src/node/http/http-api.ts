@@ -35,7 +35,7 @@ import { UserRates } from "./access/user-rates.ts";
 import { SendTimes, type SharedArrival } from "./request/send-times.ts";
 import { createClientListener, type Workers } from "./client-listener.ts";
 import { openRelayServer, RelayClient, type RelayAddress } from "./relay.ts";
-import { RELAYED_CLIENTS } from "./request/relayed-client.ts";
+import { arrivalOf, RELAYED_CLIENTS } from "./request/relayed-client.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { ANYBODY } from "../../core/access/users.ts";
 
@@ -190,7 +190,7 @@ export class HttpApi {
       request,
       response,
       requestId: relayed?.requestId ?? requestIdOf(request) ?? this.#nextRequestId(),
-      relayed,
+      arrival: arrivalOf(request.socket, this.#sendTimes, relayed),
       // Closing a relayed request's connection also closes the client's, which is wanted only in a drain.
       nodeClosesConnection:
         relayed === undefined ? this.#decideToCloseConnection : this.#isNodeDraining,
@@ -251,10 +251,10 @@ export class HttpApi {
       // Reading a body is asynchronous, so a handler that has already finished holds none.
       if (!(handled instanceof Promise)) return;
       void handled.then(
-        () => exchange.releaseBody(),
+        () => exchange.bodyBudget?.release(),
         (error: unknown) => {
           fail(error);
-          exchange.releaseBody();
+          exchange.bodyBudget?.release();
         },
       );
     } catch (error) {
@@ -397,7 +397,7 @@ export class HttpApi {
   }
 
   /**
-   * The client demands the site (cluster) that accepts a mirror's writes. A failover can change that while the request
+   * The client demands the site that accepts a mirror's writes. A failover can change that while the request
    * waits, so the exchange keeps the check and repeats it.
    */
   #requireWritableSite(exchange: Exchange, mirrorHeader: string): void {

@@ -9,11 +9,13 @@ import {
   type Server,
 } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
+import { pipeline } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { DEBUG_SECONDS_MAX } from "../../ports/debug.ts";
 import { certificateNameOf } from "../io/certificates.ts";
 import { listen } from "../io/listen.ts";
 import type { Exchange } from "./exchange.ts";
+import { UNCOUNTED_BYTES_MAX } from "./request/client-bytes.ts";
 import { RELAYED_CLIENTS, type RelayedClient } from "./request/relayed-client.ts";
 import { type RequestHead, hasBody } from "./request/request-head.ts";
 import { sharedArrival, type SendTimes } from "./request/send-times.ts";
@@ -130,9 +132,7 @@ export class RelayClient {
     // After the response, the relay connection returns to the pool. This client's close must not end it any more.
     if (response.complete) unlink();
     else response.once("end", unlink);
-    const { rawHeaders, statusCode = 500 } = response;
-    if (response.headers.connection === "close") exchange.closeAfterwards();
-    exchange.respondRelayed(statusCode, withoutHopByHop(rawHeaders), body ?? response);
+    respond(exchange, response, body);
   }
 
   /**
@@ -154,14 +154,7 @@ export class RelayClient {
   }
 
   #send(exchange: Exchange, certificateRejection: string | undefined): ClientRequest {
-    const {
-      hasClientClosed: hasClosed,
-      receivedAt,
-      request,
-      requestId,
-      sentAfter,
-      showsDelay,
-    } = exchange;
+    const { hasClientClosed, receivedAt, request, requestId, sentAfter, showsDelay } = exchange;
     const { stallEndedAt } = exchange.delay;
     const { headers, httpVersion, method, rawHeaders, socket, url } = request;
     const certificateName = this.#certificateNames.get(socket) ?? certificateNameOf(socket) ?? "";
@@ -177,7 +170,7 @@ export class RelayClient {
       arrival,
       certificateName,
       certificateRejection,
-      hasClosed,
+      hasClosed: hasClientClosed,
       requestId,
     };
     const relayed: Relayed = { head: { headers, httpVersion, rawHeaders, url }, client };
@@ -197,6 +190,23 @@ export class RelayClient {
     outgoing.once("continue", () => exchange.sendContinue()).flushHeaders();
     return request.pipe(outgoing);
   }
+}
+
+/** Passes the member's response on to the client. Without `body`, it is streamed. */
+function respond(exchange: Exchange, response: IncomingMessage, body?: Uint8Array): void {
+  if (response.headers.connection === "close") exchange.closeAfterwards();
+  if (exchange.isRefused) {
+    if (body === undefined) response.destroy();
+    return;
+  }
+  if ((body?.length ?? 0) > UNCOUNTED_BYTES_MAX && exchange.isRead) exchange.checkResponseBudget();
+  // Stop forwarding the request's body, which is no longer wanted.
+  if (exchange.request instanceof IncomingMessage) exchange.request.unpipe().resume();
+  exchange.writeVerbatimHead(response.statusCode ?? 500, withoutHopByHop(response.rawHeaders));
+  if (body !== undefined) return exchange.writeBody(body);
+  if (!response.complete) exchange.serverResponse.flushHeaders();
+  // After a failure on either side, both are destroyed.
+  pipeline(response, exchange.serverResponse, () => {});
 }
 
 function closeOf(outgoing: ClientRequest | undefined): Promise<void> | undefined {

@@ -1,5 +1,6 @@
 import { concatBytes, EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { KvError, type Outcome } from "../../core/errors.ts";
+import { BodyBudget } from "./request/body-budget.ts";
 import { UNCOUNTED_BYTES_MAX } from "./request/client-bytes.ts";
 import type { Exchange } from "./exchange.ts";
 
@@ -25,7 +26,7 @@ export async function readBody(exchange: Exchange, limits: BodyLimits): Promise<
   if (announced > limits.bytesMax) throw tooLargeError(limits);
   if (announced > UNCOUNTED_BYTES_MAX) {
     const { refused = "not-applied", timeoutMs } = limits;
-    await exchange.reserveBody({ bytes: announced, timeoutMs, refused });
+    await budgetOf(exchange).reserve(exchange.incoming, { bytes: announced, timeoutMs, refused });
   }
   exchange.sendContinue();
   // A body that arrived together with the headers is available after one microtask. Reading it directly makes a PUT a
@@ -40,6 +41,15 @@ export async function readBody(exchange: Exchange, limits: BodyLimits): Promise<
   // A client can send its body slowly, and the user may have lost access in the meantime.
   exchange.access.recheck();
   return body;
+}
+
+/** The client's timeout minus the time that its body has waited for the byte budget. */
+export function timeoutLeft({ bodyBudget }: Exchange, ms: number | undefined): number | undefined {
+  return ms === undefined ? undefined : Math.max(1, ms - (bodyBudget?.waitedMs ?? 0));
+}
+
+function budgetOf(exchange: Exchange): BodyBudget {
+  return (exchange.bodyBudget ??= new BodyBudget(exchange.clientBytes, exchange.user));
 }
 
 function tooLargeError({ bytesMax, tooLarge }: BodyLimits): KvError {
@@ -62,7 +72,7 @@ function collect(exchange: Exchange, limits: BodyLimits): Promise<Uint8Array> {
       length += chunk.length;
       if (length > bytesMax) return refuse(tooLargeError(limits));
       if (length > UNCOUNTED_BYTES_MAX) {
-        const refusal = exchange.holdBody(chunk.length, refused);
+        const refusal = budgetOf(exchange).hold(chunk.length, refused);
         if (refusal !== undefined) return refuse(refusal);
       }
       chunks.push(chunk);

@@ -33,6 +33,12 @@ export interface LargeBody {
   readonly refused: Outcome;
 }
 
+interface Unsent {
+  readonly writableLength: number;
+  readonly socket: Duplex | null;
+  once(event: "finish", then: () => void): unknown;
+}
+
 /**
  * Limits the memory whose lifetime clients control: the bodies of requests in progress, and responses that clients have
  * not read yet. It has two limits, both shared fairly between users:
@@ -178,6 +184,14 @@ export class ClientBytes {
     this.#hold(user, -bytes);
   }
 
+  /** Counts the unsent part of a complete response until the client has read it. */
+  holdUnsent(response: Unsent, connection: Duplex, user: Tenant): void {
+    const bytes = response.writableLength;
+    if (!isCounted(bytes, response) || connection.destroyed) return;
+    this.holdResponse(connection, bytes, user);
+    response.once("finish", () => this.releaseResponse(connection, bytes, user));
+  }
+
   holdResponse(connection: Duplex, bytes: number, user: Tenant): void {
     this.#hold(user, bytes);
     const unsent = this.#responses.get(connection) ?? new Map<Tenant, number>();
@@ -200,4 +214,13 @@ export class ClientBytes {
     for (const [user, bytes] of this.#responses.get(connection) ?? []) this.#hold(user, -bytes);
     this.#responses.delete(connection);
   }
+}
+
+export function isCounted(bytes: number, response: Unsent): boolean {
+  return bytes > UNCOUNTED_BYTES_MAX || isQueued(response);
+}
+
+/** The response is queued behind earlier ones on its connection. Many small responses can accumulate this way. */
+export function isQueued(response: Unsent): boolean {
+  return response.socket === null;
 }

@@ -1,5 +1,6 @@
 import type { Duplex } from "node:stream";
-import type { SharedArrival } from "./send-times.ts";
+import type { Instant } from "../../../ports/clock.ts";
+import { receivedArrival, type SendTimes, type SharedArrival } from "./send-times.ts";
 
 /**
  * The original client of a relayed request. With `--workers`, a worker process relays the requests that it cannot serve
@@ -23,3 +24,30 @@ export interface RelayedClient {
  * audit log look here before they use the socket. One entry per connection is enough, because workers do not pipeline.
  */
 export const RELAYED_CLIENTS = new WeakMap<Duplex, RelayedClient>();
+
+export interface RequestArrival extends Pick<RelayedClient, "hasClosed"> {
+  readonly now: Instant;
+  readonly receivedAt: Instant;
+  readonly sentAfter: Instant;
+  /** The request may have waited in its socket while a process was frozen. */
+  readonly isAfterPause: boolean;
+  readonly stallEndedAt: Instant | undefined;
+}
+
+/** How a request has reached the node. For a relayed one, what the worker saw counts. */
+export function arrivalOf(
+  socket: Duplex,
+  times: SendTimes,
+  client?: RelayedClient,
+): RequestArrival {
+  const now = times.now();
+  const relayed = client && receivedArrival(client.arrival, now);
+  return {
+    now,
+    receivedAt: relayed?.receivedAt ?? now,
+    sentAfter: relayed?.sentAfter ?? times.sentAfter(socket),
+    isAfterPause: relayed?.showsDelay ?? times.isAfterPause(now),
+    stallEndedAt: relayed?.stallEndedAt,
+    hasClosed: client?.hasClosed === true,
+  };
+}

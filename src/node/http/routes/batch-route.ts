@@ -5,7 +5,7 @@ import { inDoubt } from "../../../core/in-doubt.ts";
 import { fieldsOf } from "../../../core/encoding/json-fields.ts";
 import type { BatchItem, BatchResult } from "../../../ports/operations.ts";
 import { BatchItemParser, itemsOf } from "../request/batch-items.ts";
-import { readBody } from "../request-body.ts";
+import { readBody, timeoutLeft } from "../request-body.ts";
 import { checkDigests } from "../request/digests.ts";
 import { derivedWriteIdOf } from "../request/idempotency-key.ts";
 import type { Exchange } from "../exchange.ts";
@@ -68,7 +68,7 @@ export async function handleBatch(
     items.push(item);
     diagnostics.hotKeys.count(item.bucket, item.key, item.kind === "read" ? "reads" : "writes");
   }
-  const results = await operations.batch({ items, timeoutMs: exchange.timeoutLeft(timeoutMs) });
+  const results = await operations.batch({ items, timeoutMs: timeoutLeft(exchange, timeoutMs) });
   // Only a batch with a write id is safe to resend. Any error of a retried write has the outcome `unknown` (`inDoubt`),
   // because an earlier attempt may have been applied.
   const batchError = writeId === undefined ? undefined : retryElsewhereError(items, results);

@@ -8,7 +8,7 @@ import type {
   WriteResult,
   QuorumFacts,
 } from "../../../ports/operations.ts";
-import { readBody } from "../request-body.ts";
+import { readBody, timeoutLeft } from "../request-body.ts";
 import {
   rejectConditionalHeaders,
   checkLeaseCondition,
@@ -247,7 +247,7 @@ async function putKey(
   checkDigests(request, value);
   requested.content = { value, contentType, contentEncoding };
   requested.writeId = derivedWriteIdOf(exchange, view, value) ?? requested.writeId;
-  requested.timeoutMs = exchange.timeoutLeft(limits.timeoutMs);
+  requested.timeoutMs = timeoutLeft(exchange, limits.timeoutMs);
 
   exchange.timing.begin("quorum");
   const result = await preventProxyRetry(requested, operations.write(requested));

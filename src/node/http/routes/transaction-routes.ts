@@ -5,7 +5,7 @@ import { TRANSACTION_KEYS_MAX } from "../../../core/version/strong/intent.ts";
 import type { KeyAddress, TransactionOperation } from "../../../ports/operations.ts";
 import type { Exchange } from "../exchange.ts";
 import { itemsOf } from "../request/batch-items.ts";
-import { readBody } from "../request-body.ts";
+import { readBody, timeoutLeft } from "../request-body.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
 import { derivedWriteIdOf } from "../request/idempotency-key.ts";
@@ -87,7 +87,7 @@ async function readItems(
   checkDigests(request, body);
   const items = itemsOf(body, { what, field, max: TRANSACTION_KEYS_MAX });
   exchange.access.charge(Math.max(1, items.length));
-  return { body, items, timeoutMs: exchange.timeoutLeft(timeoutMs) };
+  return { body, items, timeoutMs: timeoutLeft(exchange, timeoutMs) };
 }
 
 /**
