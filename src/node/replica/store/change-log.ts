@@ -1,3 +1,4 @@
+import { assert } from "../../../core/assert.ts";
 import { changeKey, changeValue, expiryKey, mirroredName } from "../../../core/changes/log-key.ts";
 import { LogMarks, type LogMark } from "../../../core/changes/log-marks.ts";
 import { latin1Text } from "../../../core/encoding/bytes.ts";
@@ -252,6 +253,7 @@ export class ChangeLog {
   truncate(name: BucketName, number: number): StorageWrite | undefined {
     const logged = this.#logged.get(name);
     if (logged === undefined || logged.from > number) return undefined;
+    assert(number <= this.#end, "only stored entries are truncated");
     const upTo = Math.max(logged.stamp, this.#marks.highestUpTo(number)) as HlcTimestamp;
     return this.update(name, { from: number + 1, stamp: upTo });
   }

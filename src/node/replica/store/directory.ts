@@ -348,6 +348,7 @@ export class Directory {
    * @param hasCapacity false if the disk is too full for a flush
    */
   async close(lastAssigned: HlcTimestamp, { hasCapacity = true } = {}): Promise<void> {
+    assert(lastAssigned >= this.ceiling, "the ceiling still covers the timestamps of earlier runs");
     const clean = identityWrite({ ...this.#identity, format: this.#format, clean: true });
     const { storage } = this.#modules;
     // The next start then has no log to replay, and buffered batches in an earlier log are durable too.

@@ -1,3 +1,4 @@
+import { assert } from "../../../core/assert.ts";
 import type { ReplicaResponse } from "../../../core/response.ts";
 import { latin1Text } from "../../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../../core/hlc.ts";
@@ -112,6 +113,8 @@ export class KeyCommit {
     for (const writer of this.writers) this.#apply(writer, fence);
     // The ids of the writes in the corrupt record are lost, so the write history is no longer complete.
     if (this.endsQuarantine) this.#modules.history.noteGap(partitionOfRecordKey(this.key));
+    if (before !== undefined && this.merged === undefined)
+      assert(this.writers.some(mayRemove), "merging a write never removes a record");
     this.#describeChange(before);
     this.needsValues = needsUnreadValues(stored, this.merged);
   }
@@ -311,6 +314,10 @@ function needsUnreadValues(stored: Mergeable, merged: KvRecord | undefined): boo
 /** Whether `merged` keeps nothing of `before` except its list of recent writes, so the old value need not be read. */
 function replaces(merged: KvRecord | undefined, before: KvRecord): boolean {
   return merged === undefined || (merged.mode === "lww" && merged.timestamp > before.timestamp);
+}
+
+function mayRemove({ isRestore, next }: QueuedWrite): boolean {
+  return isRestore || next !== undefined;
 }
 
 function isSameToReaders(before: KvRecord | undefined, after: KvRecord | undefined): boolean {

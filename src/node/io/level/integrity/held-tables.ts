@@ -1,5 +1,6 @@
 import { link, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { assert } from "../../../../core/assert.ts";
 import { DecodeError } from "../../../../core/encoding/codec.ts";
 import { hasErrno } from "../../files/has-errno.ts";
 import { filesIn, orDamage } from "../format/files.ts";
@@ -42,6 +43,7 @@ export class HeldTables {
   readonly #folder: string;
   /** The file names of the linked tables, by LevelDB's file number. */
   readonly #held = new Map<number, string>();
+  #hasFoundDamage = false;
 
   private constructor(database: string) {
     this.#database = database;
@@ -95,6 +97,7 @@ export class HeldTables {
     for (const [number, name] of this.#held) {
       if (present.has(number)) continue;
       const damage = await findTableDamage(this.#folder, name);
+      this.#hasFoundDamage ||= damage !== undefined;
       if (damage !== undefined) return `${damage}, and the table has since been compacted`;
       await rm(join(this.#folder, name), { force: true });
       this.#held.delete(number);
@@ -104,6 +107,7 @@ export class HeldTables {
 
   /** Call this while LevelDB is closed, and after `releaseDeleted` has found no damage. */
   async releaseAll(): Promise<void> {
+    assert(!this.#hasFoundDamage, "the link to a damaged table is never removed");
     await rm(this.#folder, { recursive: true, force: true });
     this.#held.clear();
   }

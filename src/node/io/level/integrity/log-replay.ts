@@ -1,6 +1,7 @@
 import { open, type FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 import type { Level } from "level";
+import { assert } from "../../../../core/assert.ts";
 import { latin1 } from "../../../../core/encoding/bytes.ts";
 import { DecodeError } from "../../../../core/encoding/codec.ts";
 import { messageOf } from "../../../../core/errors.ts";
@@ -33,6 +34,7 @@ export class LogReplay {
   readonly #logs: FileHandle[] = [];
   /** The manifest's last sequence number before LevelDB opened. */
   #sequenceBefore = 0;
+  #isHolding = false;
 
   constructor(database: string) {
     this.#database = database;
@@ -40,6 +42,7 @@ export class LogReplay {
 
   /** Call this while LevelDB is closed. */
   async hold(): Promise<void> {
+    this.#isHolding = true;
     const logs = await filesIn(this.#database, "log");
     if (logs.size === 0) return;
     const manifest = await orDamage(readManifest(this.#database));
@@ -60,6 +63,7 @@ export class LogReplay {
     db: Level<Uint8Array, Uint8Array>,
     write: (skipped: readonly StorageWrite[]) => Promise<void>,
   ): Promise<void> {
+    assert(this.#isHolding, "the logs are held until their replay is complete");
     try {
       if (await this.#isProvenBySequence()) return;
       const skipped = await this.#differencesFrom(db);
@@ -70,6 +74,7 @@ export class LogReplay {
   }
 
   async close(): Promise<void> {
+    this.#isHolding = false;
     await Promise.allSettled(this.#logs.splice(0).map((log) => log.close()));
   }
 
