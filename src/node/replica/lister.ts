@@ -63,7 +63,7 @@ interface PageOptions {
 
 /**
  * Lists the keys that this replica stores, page by page, in key order across many partitions. It serves client listings
- * and the scrub, the background job that compares the replicas of every key. There are two ways to build a page:
+ * and the scrub. There are two ways to build a page:
  *
  * - A listing of live keys (`aliveAt`) normally scans the records themselves, with `LiveFinder`.
  * - If deleted keys are wanted too, or the bucket's records are large, `KeyFinder` first finds the page's keys, and

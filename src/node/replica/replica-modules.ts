@@ -30,13 +30,9 @@ export interface ReplicaModules extends StoreRecords {
   readonly probation: { readonly isActive: boolean };
   /** Called for each key that is read, written or voted on, so that background work can yield to clients. */
   readonly onRequest: () => void;
-  /** The write history: the write ids that no longer fit into their records, by which retries are still recognised. */
   readonly history: EvictedWrites;
-  /** The monotonic timers that measure the TTLs of values in `strong` buckets. */
   readonly leases: LeaseTimers;
   readonly directory: Pick<Directory, "state">;
-  /** The cluster GC watermark. Every replica has each version up to this timestamp, or a newer one of its key. */
   readonly clusterWatermark: () => HlcTimestamp;
-  /** The write fence of tombstone GC. This replica rejects new writes and ballots with a timestamp at or below it. */
   readonly fence: () => HlcTimestamp;
 }

@@ -62,11 +62,9 @@ const GROUP_RESPONSE_BYTES_MAX = 1024 * 1024;
  * is checked both before and after the storage is used. Plain writes are accepted, except on `Probation`,
  * because they only add data.
  *
- * The write fence is the timestamp up to which ballots are rejected here, and client writes in the commit queue.
- * Tombstone GC raises it, and later collects tombstones up to the GC watermark, which follows the fence. A register is
- * the Paxos state of a key in a `strong` bucket, and a lease is the TTL of its value.
+ * The write fence is enforced here for ballots, and in the commit queue for client writes.
  *
- * A replica recognises a retry by its write id (idempotency key), which it remembers in three places:
+ * A replica recognises a retry by its write id, which it remembers in three places:
  *
  * - The record lists the key's latest writes in `recent`, and a counter's latest increments in `window`.
  * - `history` has the ids that were evicted from those lists.

@@ -28,7 +28,6 @@ export interface BaseNodeParts {
   readonly mirrors: Mirrors;
   /** This node's side of `writePause`. A coordinator-only node has neither this nor `purger`. */
   readonly pauseMember?: PauseMember;
-  /** Deletes the records of removed buckets. */
   readonly purger?: BucketPurger;
 }
 
@@ -49,7 +48,6 @@ export abstract class BaseNode {
     this.writePause = new ClusterPause({
       ...environment,
       ...guards,
-      // A prompt peer is one that the failure detector expects to respond immediately.
       isPrompt: (node) => node === environment.self || membership.isAtLeast(node, "prompt"),
       member: parts.pauseMember,
       nodeInfoOf: (node) => membership.nodeInfoOf(node),
@@ -155,15 +153,12 @@ export abstract class BaseNode {
     return this.#parts.cluster.membership.view(node);
   }
 
-  /**
-   * A mirror replicates a bucket from a source cluster to a target cluster, which can be promoted to take over. Before
-   * a node accepts writes as the source, it polls the target for a promotion. Startup waits here for that poll.
-   */
+  /** A mirror's source polls its target for a promotion before it accepts writes. Startup waits here for that. */
   async sourcesChecked(): Promise<void> {
     if (this.clusterConfig.mirrors === undefined) return;
     const { guards, sourceCheck } = this.#parts.cluster;
-    // Any time without a configuration lease (a majority's confirmation that the configuration is current) requires a
-    // new poll. So first wait for the lease, and for any newer configuration, or clients would wait for a second poll.
+    // Any time without a configuration lease requires a new poll. So first wait for the lease, and for any newer
+    // configuration, or clients would wait for a second poll.
     const until = this.clock.now() + CONFIRMATION_MS_MAX;
     // A guard returns undefined if there is nothing to wait for. Its timeout error, which would say "not-applied", is
     // ignored, because each request is checked again.

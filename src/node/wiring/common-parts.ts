@@ -51,9 +51,7 @@ export interface Environment {
   readonly rng: Rng;
   readonly secret: ClusterSecret;
   readonly telemetry: Telemetry;
-  /** Holds the current cluster configuration. */
   readonly current: CurrentConfig;
-  /** Reads the current cluster configuration. */
   readonly clusterConfig: () => ClusterConfig;
   /** Only for opening, closing and serving. Requests to peers go through `membership.transport`. */
   readonly transport: Transport;
@@ -87,10 +85,7 @@ export interface ClusterParts {
   readonly reports: Reports;
   /** Counts the operations in flight, so that a rebalance or the reuse of a bucket's name can wait for older ones. */
   readonly running: RunningOperations;
-  /**
-   * Holds back requests to a bucket that is mirrored to another cluster (site), until this node has checked that the
-   * other site has not been promoted to take over its writes.
-   */
+  /** Holds back requests to a mirrored bucket until this node has checked that the other site was not promoted. */
   readonly sourceCheck: SourceCheck;
   /**
    * The checks that a request must pass before this node coordinates it: the node has the newest configuration, its
@@ -164,18 +159,12 @@ export function createClusterParts(
   return { membership, client, configManager, reports, running, sourceCheck, guards };
 }
 
-/**
- * How the two kinds of node differ in coordinating requests. `sequencers` reaches the replica to which a key's writes
- * are forwarded to be ordered. On a member, it and `replicas` include the node itself.
- */
+/** How the two kinds of node differ in coordinating requests. A member is among its own replicas and sequencers. */
 interface CoordinationRole extends Pick<
   CoordinatorModules,
   "sequencers" | "replicas" | "timestamps"
 > {
-  /**
-   * The source of the GC watermarks, the timestamps up to which tombstones may be collected: a member's own tombstone
-   * GC, or on a coordinator-only node the members' heartbeats.
-   */
+  /** A member's own tombstone GC, or on a coordinator-only node the members' heartbeats. */
   readonly tombstoneGc: Pick<
     TombstoneGc,
     "highestFence" | "highestWatermark" | "clusterWatermark" | "siblingsLimit"

@@ -93,7 +93,6 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     });
     const { client, configManager, membership } = cluster;
     const timestamps = await openEphemeralTimestamps(options, environment, cluster);
-    // The members' GC watermarks: the timestamps up to which tombstones may have been collected.
     const watermarks = new PeerWatermarks(() => clusterConfig().layout.members.map(({ id }) => id));
     const replicas = new MemberReplicas(self, {
       clock,
@@ -115,7 +114,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     const coordination = createCoordination(options, environment, cluster, {
       tombstoneGc: watermarks,
       quotaCounter: undefined,
-      // A sequencer is the replica that runs the writes of a `siblings` or `strong` key. There is no local one.
+      // There is no local sequencer.
       sequencers: replicas.sequencers(undefined),
       replicas,
       hedging: new Hedging(options),
@@ -147,8 +146,6 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     const changes = new ForwardedChanges({ client, clock, configManager, membership });
     const parts = { environment, cluster, coordination, changes };
     const mirrorModules = mirrorModulesOf(options, parts);
-    // A mirror replicates a bucket to another cluster. `sourceCheck` asks that cluster whether it has taken over,
-    // before this node coordinates writes to the bucket.
     cluster.sourceCheck.open(mirrorModules);
     const mirrors = new MirrorService(mirrorModules);
     return new CoordinatorNode({ ...parts, mirrors, heartbeats, missedWrites });

@@ -67,12 +67,9 @@ interface MaintenanceModules extends ClusterModules {
  * tombstones, rebalancing, and the configuration changes that need no operator. Each task is a `Worker` in a file of
  * its own, and this file only wires them. "Background work" in docs/contribute/architecture.md lists them.
  *
- * Two kinds of recovery affect several tasks. A resync copies partitions from the other replicas after this member has
- * lost data. A salvage (`--salvage`) keeps what is readable of a damaged database, which may be a bucket's records
- * without its definition. `resync.soleCopies` reports such losses.
+ * A salvage may keep a bucket's records without its definition. `resync.soleCopies` reports such losses.
  */
 export class Maintenance {
-  /** The slow anti-entropy pass that compares the replicas' records. */
   readonly scrub: Scrub;
   /** Completes a configuration change whose proposer has died. */
   readonly changeRecovery: ChangeRecovery;
@@ -80,13 +77,10 @@ export class Maintenance {
   readonly compaction: LocalCompaction;
   /** This member's side of `kv repair`. */
   readonly convergence: LocalConvergence;
-  /** Keeps the list of voters, the members that vote on configuration changes, up to date. */
   readonly enrolment: VoterEnrolment;
-  /** Ends the rollback window after an upgrade. */
   readonly finaliser: Finaliser;
   /** Ends the transactions whose coordinator has failed. */
   readonly intents: IntentRecovery;
-  /** Deletes the records of removed buckets. */
   readonly purger: BucketPurger;
   /** Makes a new R and W safe, and switches to them. */
   readonly quorumRepair: QuorumRepair;
@@ -94,9 +88,7 @@ export class Maintenance {
   readonly stage: Stage;
   /** Drives a rebalance from one stage to the next. */
   readonly transfers: Transfers;
-  /** The fast anti-entropy, which compares hash trees with the peers. */
   readonly treeExchange: TreeExchange;
-  /** Counts the keys and bytes that this member stores. */
   readonly usage: UsageCounter;
   /** Has the members flush their disks, so that a crash cannot undo what the scrub has compared. */
   readonly #barrier: SyncBarrier;
@@ -118,7 +110,6 @@ export class Maintenance {
     const repair = repairOf(modules);
     // Background tasks yield to clients, and this tells them when the coordinator has client requests in flight.
     clientLoad.isServing = () => coordinator.isServing;
-    // "late" is the lowest liveness level at which a peer still responds.
     const isUp = (node: NodeId): boolean => node === self || membership.isAtLeast(node, "late");
 
     this.#barrier = new SyncBarrier({ ...modules, self, resync: ownership.resync });
@@ -287,7 +278,7 @@ function createPurger(modules: MaintenanceModules): BucketPurger {
   });
   // The store and the configuration manager exist before the purger, so their hooks are set here. The first refuses
   // records of removed buckets, and the second purges old records before a bucket's name is reused.
-  store.commits.bucketAdmits = (key) => purger.admits(key);
+  store.commits.acceptsRecords = (key) => purger.admits(key);
   configManager.prepare = (next) => purger.prepareFor(next);
   configManager.watch(() => purger.wake());
   return purger;
@@ -349,7 +340,6 @@ function createDamageRepair(
   { clock, clusterConfig, replicas, running, store, telemetry }: MaintenanceModules,
 ): DamageRepair {
   return new DamageRepair(options, {
-    // The actor is this node's identity in the version vectors of `siblings` buckets.
     actor: () => store.directory.actor,
     clock,
     commits: store.commits,

@@ -20,8 +20,6 @@ import type { MirrorModules, MirrorWorkerModules } from "../maintenance/mirror/m
 import { checkMirroredReplicas } from "../maintenance/mirror/replica-limit.ts";
 import type { ConfigChanges } from "../cluster/config/config-changes.ts";
 
-// A mirror replicates a bucket between two clusters, its sites. This file wires the classes that run mirrors.
-
 type CommonParts = Omit<BaseNodeParts, "mirrors">;
 
 interface MemberParts extends CommonParts {
@@ -100,8 +98,6 @@ export class Mirroring {
     this.#parts = parts;
     this.member = new MirrorMember({
       ...environment,
-      // A replica's write fence is the timestamp up to which it rejects writes, for tombstone GC. This is the highest
-      // of all replicas.
       fence: () => ownership.tombstoneGc.highestFence,
       // An upper bound on the timestamps that this member has assigned. A clock known to be wrong is left out.
       timestamp: () =>
@@ -112,7 +108,6 @@ export class Mirroring {
       // No resync or rebalance can copy records to this member, so its report that a bucket is empty is reliable.
       isQuiescent: () => {
         const { layout } = clusterConfig();
-        // `prompt` is the failure detector's best level: the peer is likely to respond at once.
         const arePrompt = layout.others(self).every((peer) => membership.isAtLeast(peer, "prompt"));
         return arePrompt && layout.transfer === undefined && ownership.resync.isFullyInSync;
       },
@@ -128,10 +123,8 @@ export class Mirroring {
     this.#modules = {
       ...serviceModules,
       self,
-      // Tombstones up to this timestamp can be collected.
       clusterWatermark: () => ownership.tombstoneGc.clusterWatermark,
       isDiskLow: () => store.space.readOnly,
-      // A `late` peer still responds, though not always in time.
       isUp: (node) => node === self || membership.isAtLeast(node, "late"),
       member: this.member,
       writer: new RecordWriter(options, {
@@ -139,7 +132,6 @@ export class Mirroring {
         ...environment,
         ...guards,
         running,
-        // The version vectors of `siblings` records can be pruned up to this timestamp.
         pruningWatermark: () => ownership.tombstoneGc.pruningWatermark,
       }),
     };
@@ -182,8 +174,8 @@ export class Mirroring {
       this.#workers.set(bucket, { worker, mirror });
       this.service.phaseBegunAt.set(bucket, this.#modules.clock.now());
       if (known === undefined) worker.start();
-      // A read-only site cannot revoke a client's lease, a `strong` value with a TTL, and just drops its timer. The new
-      // phase may be writable, so have `LeaseRevoker` restore the timers from the stored leases.
+      // A read-only site cannot revoke a client's lease, and just drops its timer. The new phase may be writable, so
+      // have `LeaseRevoker` restore the timers from the stored leases.
       this.#parts.store.leases.needsRestore = true;
       const { role, phase, epoch, isDetached } = mirror;
       telemetry.log.info(

@@ -497,7 +497,6 @@ function createConfigurationChanges(
     rng,
     store,
   });
-  // `late` is the lowest liveness level at which a peer still responds, if not always in time.
   const isResponding = (peer: NodeId): boolean => membership.isAtLeast(peer, "late");
   return new ConfigChanges({
     self,

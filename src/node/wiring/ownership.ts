@@ -58,9 +58,6 @@ interface OwnershipParts {
  * - `logKeeper`: maintains the change log
  * - `clientLoad`: tells background work when to yield to clients
  *
- * GC uses two timestamps. A member rejects client writes and Paxos ballots up to its write fence. Its watermark follows
- * the fence, once a scrub has shown that it has every version up to there. `watermarkOfOthers` is the peers' lowest.
- *
  * `resync.isFullyInSync` means that no lost partition is left to copy; that of `inboundTransfers`, no moved one.
  */
 export class Ownership {
@@ -121,8 +118,7 @@ export class Ownership {
       // No rebalance is in progress, and all other members know that.
       isSteady: () => membership.propagation.isSteady,
       isInSync: (peer) => membership.isInSync(peer),
-      // Changes with each layout and each resync, so that GC does not count a scrub pass (a comparison of all
-      // records with the other replicas) from before the change.
+      // Changes with each layout and each resync, so that GC does not count a scrub pass from before the change.
       generation: () => `${clusterConfig().layout.epoch.number}.${resync.generation}`,
       isFullyInSync: () => resync.isFullyInSync && !configManager.isBehind,
       isFinal: (feature) => isFinal(clusterConfig(), FEATURES[feature].since),
@@ -150,7 +146,6 @@ export class Ownership {
       highestFence: () => tombstoneGc.highestFence,
       siblingsLimit: tombstoneGc.siblingsLimit,
       nodeInfoOf: (peer) => membership.nodeInfoOf(peer),
-      // "late" is the lowest liveness level at which a peer still responds, if not always in time.
       isResponding: (peer) => membership.isAtLeast(peer, "late"),
       isOnProbation: () => resync.probation.isActive,
       isResyncing: (peer) => membership.responseOf(peer)?.resynchronising === true,

@@ -64,9 +64,9 @@ interface PeeringModules extends ClusterModules {
  * `hasWaitedForPeers` means that all have reported, or that a timeout has passed, so that a peer that is down does not
  * block a restart. `isFullyInSync` means that no data is known to be missing.
  *
- * A node may coordinate requests only while it holds a configuration lease, the proof that its cluster configuration is
- * current (`membership/config-lease.ts`). Heartbeat responses extend that lease by confirming the configuration's
- * version, so this node reports version 0 when it must not confirm one.
+ * A node may coordinate requests only while it holds a configuration lease (`membership/config-lease.ts`). Heartbeat
+ * responses extend that lease by confirming the configuration's version, so this node reports version 0 when it must
+ * not confirm one.
  */
 export class Peering {
   readonly #modules: PeeringModules;
@@ -165,8 +165,7 @@ export class Peering {
   /**
    * `report` builds this node's heartbeat response; `HeartbeatResponse` describes each field.
    *
-   * The configuration's `voters` are the members whose majority decides a configuration change. They are unset until
-   * the cluster uses majority voting, and `isConfigInEffect` and `claims` are false until then.
+   * `isConfigInEffect` and `claims` are false until the configuration has `voters`.
    */
   #createHeartbeats(options: PeeringOptions): Heartbeats {
     const { clock, coordinators, clusterConfig, configManager, ownership } = this.#modules;

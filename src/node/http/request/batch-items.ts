@@ -35,8 +35,8 @@ import type { Update } from "../../../core/version/update.ts";
 // Parses the JSON body of `POST /v1/batch`. An operation's options are turned into the query string of the equivalent
 // single request and parsed as that, so that both have the same rules and errors.
 //
-// A write id is a write's idempotency key. An operation can have its own id and attempt number, or inherit those of the
-// batch. The batch's may come from the client, or from a proxy such as HAProxy, which generates an id if there is none.
+// An operation can have its own write id and attempt number, or inherit those of the batch. The batch's may come from
+// the client, or from a proxy such as HAProxy, which generates an id if there is none.
 
 const PUT_FIELDS = ["value", "value64", "contentType", "contentEncoding"] as const;
 const WRITE_FIELDS = ["writeId", "attempt", "context", "ifMatch", "ifNoneMatch"] as const;

@@ -4,8 +4,8 @@ import { MIRRORS_MAX } from "../../../core/layout/bucket-change.ts";
 import type { MirrorAction, SiteAction } from "../../../core/mirror/status.ts";
 
 // Validates the JSON bodies of `POST /v1/mirrors/{bucket}`, an action on one mirror, and of `POST /v1/mirrors`, an
-// action on the whole site. A mirror replicates a bucket between two clusters, called sites. The tables list each
-// action's fields; the types `MirrorAction` and `SiteAction` say what the actions do.
+// action on the whole site. The tables list each action's fields; the types `MirrorAction` and `SiteAction` say what
+// the actions do.
 
 interface FieldType {
   readonly expected: string;

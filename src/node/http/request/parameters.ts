@@ -30,7 +30,7 @@ export interface Parameters {
   readonly increment: number | undefined;
   readonly min: number | undefined;
   readonly max: number | undefined;
-  /** Selects one of a key's concurrent values (siblings) by its dot: the writer's id and its timestamp. */
+  /** Selects one of a key's siblings. */
   readonly version: string | undefined;
   readonly explain: ExplainChoice | undefined;
   /** For a read: a long poll, until there is a change. For a put: wait until the key has no value, as for a lock. */

@@ -23,8 +23,8 @@ const ONE_TURN_BYTES_MAX = 128 * 1024;
  * `POST /v1/batch`: independent reads and writes, no transaction; 207 with one result per operation, in order.
  * Conditions belong to the operations, so conditional headers are rejected.
  *
- * A proxy such as HAProxy may stand in front of the nodes. It adds a write id (the idempotency key) to a batch that has
- * none, and resends it to another node after a 503; see {@link retryElsewhereError}.
+ * A proxy such as HAProxy may stand in front of the nodes. It adds a write id to a batch that has none, and resends it
+ * to another node after a 503; see {@link retryElsewhereError}.
  */
 export async function handleBatch(
   exchange: Exchange,

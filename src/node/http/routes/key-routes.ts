@@ -125,7 +125,6 @@ async function getKey(exchange: Exchange, target: KeyTarget, modules: RouteModul
   const { operations, view, dates } = modules;
   checkKvHeaders(request);
   rejectConditionalHeaders(request, "read");
-  // A dot identifies one of a key's concurrent values (siblings).
   const { r, timeoutMs, version: dot, wait } = parseQuery(query, "get");
   if (dot !== undefined) checkSiblingRead(bucket, wait, view);
   const { requestId, traceparent, span, user } = exchange;

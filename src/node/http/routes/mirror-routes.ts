@@ -33,8 +33,8 @@ import { respondJson } from "./node-routes.ts";
 import type { RouteModules } from "./route.ts";
 import { isLease } from "../../../core/version/strong/lease.ts";
 
-// The routes under /v1/mirrors. A mirror replicates a bucket between two clusters, called sites
-// (docs/design/015-mirrors.md). Operators manage mirrors here, and the other site fetches changes here.
+// The routes under /v1/mirrors (docs/design/015-mirrors.md). Operators manage mirrors here, and the other site fetches
+// changes here.
 
 const PREFIX = "/v1/mirrors/";
 

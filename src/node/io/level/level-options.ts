@@ -56,8 +56,7 @@ export interface LevelOptions {
 
 /**
  * Larger write buffers mean fewer rewrites of each byte, but larger compactions. So the buffer is as large as both the
- * memory and the free-space watermark allow. The watermark is the free disk space below which the node is read-only:
- * `diskFreeBytesMin`. If that is unset or 0, the buffer is sized for the default watermark.
+ * memory and `diskFreeBytesMin` allow. If that is unset or 0, the buffer is sized for its default.
  */
 export function levelOptions(
   { storageMemoryBytes = STORAGE_MEMORY_BYTES, diskFreeBytesMin = 0, ...fixed }: StorageLimits,

@@ -4,8 +4,8 @@ import { messageOf } from "../../../core/errors.ts";
 import { LOST_SITE_DOC } from "../../../core/mirror/obstacles.ts";
 import { tlsFailureOf } from "../../../core/tls-failure.ts";
 
-// Turns a mirror's failed request into one line for `kv mirror status`, with the likely fix. A mirror replicates a
-// bucket between two clusters, and "the peer" is the other cluster.
+// Turns a mirror's failed request into one line for `kv mirror status`, with the likely fix. Its messages call the
+// other site "the peer".
 
 const CAUSE_LENGTH_MAX = 300;
 

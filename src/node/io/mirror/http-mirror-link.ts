@@ -71,9 +71,8 @@ interface Attempt {
 }
 
 /**
- * Sends the requests of a mirror, which replicates a bucket between two clusters (sites), as HTTP POSTs to the other
- * site's client port. A site has several URLs. The link starts with the one that last worked for the bucket, and keeps
- * idle connections for reuse.
+ * Sends the requests of a mirror as HTTP POSTs to the other site's client port. A site has several URLs. The link
+ * starts with the one that last worked for the bucket, and keeps idle connections for reuse.
  */
 export class HttpMirrorLink implements MirrorLink {
   readonly #modules: LinkModules;

@@ -16,7 +16,6 @@ const READ_FAILED: Failure = { kind: "unknown", reason: "storage-error" };
 interface BatchMergerModules {
   readonly cache: RecordCache;
   readonly stored: StoredRecords;
-  /** Has the write fence: the timestamp that every new write must exceed, so that old tombstones can be collected. */
   readonly watermark: GcWatermark;
 }
 

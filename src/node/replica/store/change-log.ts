@@ -182,17 +182,14 @@ export class ChangeLog {
    */
   unloggedUpTo(partition: number, bucket: BucketName): HlcTimestamp {
     const copied = this.#skippedByPartition.get(partition) ?? NO_TIMESTAMP;
-    // A mirror replicates a bucket between clusters, called sites. While this site receives the bucket, `stage` skips
-    // none of its records, so the gap ends no later than `inbound.start`, when it began to receive. The result is
-    // capped like the bucket's GC watermark, which is where subscribers get the timestamp that it is compared with.
+    // While this site receives the bucket, `stage` skips none of its records, so the gap ends no later than
+    // `inbound.start`, when it began to receive. The result is capped like the bucket's GC watermark, which is where
+    // subscribers get the timestamp that it is compared with.
     const start = this.#mirrorOf(bucket)?.inbound?.start ?? copied;
     return this.watermarkOf(bucket, start < copied ? start : copied);
   }
 
-  /**
-   * The bucket's GC watermark (up to which tombstones may be collected), given the cluster's. It is lower while older
-   * records can still arrive from a mirror.
-   */
+  /** The bucket's GC watermark, given the cluster's. It is lower while older records can still arrive from a mirror. */
   watermarkOf(bucket: BucketName, watermark: HlcTimestamp): HlcTimestamp {
     return bucketWatermark(this.#mirrorOf(bucket), watermark);
   }

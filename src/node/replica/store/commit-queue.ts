@@ -87,7 +87,7 @@ interface Batch {
 const NO_BACKLOG: Backlog = { count: 0, bytes: 0 };
 /** Appended to a key, it gives the next possible key. */
 const ZERO = Uint8Array.of(0);
-/** The refusal of a write whose bucket accepts no records here (`bucketAdmits`), for example because it was removed. */
+/** The refusal of a write whose bucket accepts no records here (`acceptsRecords`), as after its removal. */
 const NO_BUCKET: Failure = { kind: "refused", reason: "epoch-mismatch" };
 const OUTCOME_UNKNOWN: Failure = { kind: "unknown", reason: "storage-error" };
 
@@ -110,7 +110,7 @@ interface CommitQueueModules extends BaseModules {
   readonly watermark: GcWatermark;
   /** The ids of applied writes, by which retries are recognised. */
   readonly history: WriteHistory;
-  /** The keys that have an intent: a transaction's lock or commit record. */
+  /** The keys that have an intent. */
   readonly intents: OpenIntents;
   readonly intentLog: IntentLog;
   readonly leases: LeaseTimers;
@@ -152,11 +152,8 @@ type ProposedWrite = Pick<QueuedWrite, "record"> & Partial<Pick<QueuedWrite, "ke
  *   writers get the outcome `unknown`: a refusal would tell the client that the write can never appear.
  */
 export class CommitQueue {
-  /**
-   * Whether the key's bucket accepts records; unrelated to `space.admits`, which is about disk space. The node sets it
-   * before the first write.
-   */
-  bucketAdmits: (key: RecordKey) => boolean = () => true;
+  /** Whether the key's bucket accepts records. The node sets it before the first write. */
+  acceptsRecords: (key: RecordKey) => boolean = () => true;
   /** The bytes stored of each bucket with a quota. Every commit updates them. */
   readonly sizes: StoredSizes;
   readonly #options: CommitQueueOptions;
@@ -267,7 +264,7 @@ export class CommitQueue {
    * @returns the entries that were not stored. The caller must write each of them separately.
    */
   copy(range: CopiedRange): Promise<CopiedRange["entries"]> {
-    const isAdmitted = range.entries.every(({ key }) => this.bucketAdmits(key));
+    const isAdmitted = range.entries.every(({ key }) => this.acceptsRecords(key));
     if (this.#state !== "open" || !isAdmitted || !this.#modules.space.admits("repair")) {
       return Promise.resolve(range.entries);
     }
@@ -278,7 +275,7 @@ export class CommitQueue {
   }
 
   /**
-   * Refuses the queued writes that `bucketAdmits` no longer allows. Once it has resolved, none of them is being stored.
+   * Refuses the queued writes that `acceptsRecords` no longer allows. Once it has resolved, none is being stored.
    */
   rejectUnadmitted(): Promise<void> {
     const waiting = this.#waitingWrites;
@@ -329,7 +326,7 @@ export class CommitQueue {
 
   /** Maintenance without a record is always admitted, because it purges the records of removed buckets. */
   #isAdmitted({ isMaintenance, key, record }: QueuedWrite): boolean {
-    return (isMaintenance === true && record === undefined) || this.bucketAdmits(key);
+    return (isMaintenance === true && record === undefined) || this.acceptsRecords(key);
   }
 
   /**

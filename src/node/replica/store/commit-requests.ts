@@ -241,9 +241,9 @@ function afterCorrection(
 }
 
 /**
- * Refuses the writes that the mirrors of their buckets do not allow, and returns the others. A mirror replicates a
- * bucket between two clusters. Client writes need a writable site. Repairs, copies and mirrored writes are refused only
- * while the site deletes its old copy of the bucket (`clearing`), because they would bring that back.
+ * Refuses the writes that the mirrors of their buckets do not allow, and returns the others. Client writes need a
+ * writable site. Repairs, copies and mirrored writes are refused only while the site deletes its old copy of the bucket
+ * (`clearing`), because they would bring that back.
  */
 export function allowedByMirrors(
   writes: readonly QueuedWrite[],

@@ -22,7 +22,6 @@ import type { WriteHistory } from "./history/write-history.ts";
 
 const APPLIED: ReplicaResponse<"applied"> = { kind: "ok", value: "applied" };
 const DAMAGED: ReplicaResponse<"applied"> = { kind: "refused", reason: "damaged-record" };
-/** Here `expired` means that the write is too old. It has nothing to do with a TTL. */
 const FENCED: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired" };
 
 /**
@@ -46,7 +45,7 @@ interface KeyCommitModules {
  * All writes to one key in one batch of the `CommitQueue`. `merge` applies them in order to the stored record, and the
  * queue then reads from this object what to store, what to update in its caches and trees, and how to respond.
  *
- * A register is the record of a `strong` key, which holds its Paxos state. The kinds of `QueuedWrite` are:
+ * The kinds of `QueuedWrite` are:
  *
  * - A client write (`isClientWrite`) or a repair from another replica: its `record` is merged, unless it is so old that
  *   it could resurrect a deleted key (`#isFenced`).
@@ -75,7 +74,7 @@ export class KeyCommit {
   replacedCharge: Charge | undefined;
   /** Only the stored record's metadata was merged, but its values may survive. Merge again with the full record. */
   needsValues = false;
-  /** The changes to the indexes of leases and of intents (transaction locks), if `merged` needs any. */
+  /** The changes to the indexes of leases and of intents, if `merged` needs any. */
   indexWrites: readonly StorageWrite[] | undefined;
 
   readonly #modules: KeyCommitModules;
@@ -203,8 +202,8 @@ export class KeyCommit {
    *
    * - A client write is refused at or below the fence. One that changes nothing is harmless, and is acknowledged.
    * - A repair ignores the fence, because anti-entropy must spread old versions. One that a member sends is never
-   *   refused: tombstone GC waits for those in flight. One from a coordinator-only node (a node without data), or one
-   *   that this replica fetches itself, brings its own limit, and must be newer than `above`.
+   *   refused: tombstone GC waits for those in flight. One from a coordinator-only node, or one that this replica
+   *   fetches itself, brings its own limit, and must be newer than `above`.
    * - A register is not checked here: `Replica` rejects its ballots up to the fence.
    */
   #isFenced({ above, isClientWrite }: QueuedWrite, record: KvRecord, fence: HlcTimestamp): boolean {

@@ -62,7 +62,6 @@ interface StoreParts {
   readonly stored: StoredRecords;
   /** Decides whether the disk has space for writes. */
   readonly space: SpaceWatch;
-  /** Two timestamps: tombstones may be collected up to the GC watermark, and writes are rejected up to the fence. */
   readonly watermark: GcWatermark;
   readonly changeLog: ChangeLog;
   readonly commits: CommitQueue;

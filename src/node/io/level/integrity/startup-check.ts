@@ -47,8 +47,7 @@ export async function checkAtStartup(
 ): Promise<StartupCheck> {
   await undoInterruptedCreation(database);
   if (await isYetToBeCreated(database)) {
-    // The sync witness is a file that records how much of each log was fsynced. A new database reuses log numbers, so
-    // an old witness would mislead.
+    // A new database reuses log numbers, so an old witness would mislead.
     await removeSyncWitness(database);
     return { kind: "passed", live: new Map(), unverified: [] };
   }

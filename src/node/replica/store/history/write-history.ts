@@ -55,7 +55,6 @@ interface StoredExtent {
 
 interface WriteHistoryModules {
   readonly clock: Clock;
-  /** The write fence: this node rejects client writes up to this timestamp, and may collect the tombstones below it. */
   readonly fence: () => HlcTimestamp;
   /** Whether the history may be written to disk: not while a rollback to a release that ignores it is possible. */
   readonly isStored: () => boolean;
@@ -67,9 +66,9 @@ interface WriteHistoryModules {
 }
 
 /**
- * Remembers for 10 minutes the write ids (idempotency keys) that this replica's records no longer list. A record lists
- * its last 16 writes, which a busy key passes in milliseconds. The commit queue moves each evicted id here, in the
- * batch that evicts it. See docs/design/017-write-ids.md.
+ * Remembers for 10 minutes the write ids that this replica's records no longer list. A record lists its last 16 writes,
+ * which a busy key passes in milliseconds. The commit queue moves each evicted id here, in the batch that evicts it.
+ * See docs/design/017-write-ids.md.
  *
  * This is what stops a late attempt of a write. Say a client's PUT of A stalls in n1's socket. The client retries on n2
  * with the same write id, succeeds, and then writes B. When n1 wakes up, it must not store A over B. So before a

@@ -9,9 +9,8 @@ import { NO_INTENTS } from "../../../../core/version/strong/intent-list.ts";
 const UNKNOWN_ID = "";
 
 /**
- * The keys whose register on this replica may have an intent, and since when. An intent is the lock and staged write of
- * a transaction that has not ended. `IntentRecovery` uses this list to end the transactions of failed coordinators, so
- * its size is limited by the transactions in flight.
+ * The keys whose register on this replica may have an intent, and since when. `IntentRecovery` uses this list to end
+ * the transactions of failed coordinators, so its size is limited by the transactions in flight.
  */
 export class OpenIntents {
   /** false while the index on disk may list more keys. `IntentRecovery` calls {@link add} for those, and sets this. */

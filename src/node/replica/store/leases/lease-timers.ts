@@ -42,8 +42,8 @@ interface LeaseTimersModules extends BaseModules {
 }
 
 /**
- * Times the leases that this replica stores. A lease is the TTL of a key in a `strong` bucket, such as a lock. The
- * commit queue starts the timers, Paxos promises report the time left, and `LeaseRevoker` deletes ended leases.
+ * Times the leases that this replica stores. The commit queue starts the timers, Paxos promises report the time left,
+ * and `LeaseRevoker` deletes ended leases.
  *
  * Invariant: a timer never ends before the client's lease does. The wall clock cannot ensure that. If client A
  * takes a lock for 10 s and the clocks step forward by a minute, client B would get the lock while A still relies on

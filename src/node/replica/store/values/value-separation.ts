@@ -190,8 +190,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
   /**
    * Two kinds of `strong` record are not separated although they are large:
    *
-   * - One with an intent, the pending write of a transaction. It lasts milliseconds, and its value must not count as
-   *   the key's.
+   * - One with an intent. It lasts milliseconds, and its value must not count as the key's.
    * - A counter that is large only because of its `window`, the write ids of its recent increments. The window is part
    *   of the metadata, so it would be written twice.
    */
