@@ -31,7 +31,6 @@ export function batchableRead(
   const key64 = typeof input === "string" ? undefined : base64url(input);
   return {
     group: `get ${bucket} ${r} ${timeoutMs}`,
-    bucket,
     key: key ?? key64 ?? "",
     bytes: input.length,
     operation: () => ({ op: "get", bucket, key, key64, r }),
@@ -61,7 +60,6 @@ export function batchableWrite(
   const ttl = op === "put" ? options.ttlSeconds : undefined;
   return {
     group: `write ${bucket} ${w} ${durability} ${timeoutMs}`,
-    bucket,
     key: key ?? key64 ?? "",
     bytes: input.length + size + (context?.length ?? 0),
     operation: () => ({

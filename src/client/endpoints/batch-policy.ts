@@ -9,13 +9,10 @@ const READS_AVERAGED = 16;
 const DEFAULT_CONCURRENCY = 16;
 /** How long such a node limits the batches of its endpoint, which may be a proxy for nodes of several releases. */
 const DEFAULT_CONCURRENCY_MS = 60_000;
-const BUCKETS_MAX = 1_024;
 
 /** What the client has learned about coalescing calls for one endpoint. */
 export class BatchPolicy {
   readonly #now: () => number;
-  /** The buckets that are known to be `lww` or `strong`. */
-  readonly #concurrentBuckets = new Set<string | undefined>();
   #suspendedUntil = -Infinity;
   #readBytes = 0;
   #callsMax = DEFAULT_CONCURRENCY;
@@ -32,18 +29,6 @@ export class BatchPolicy {
 
   get callsMax(): number {
     return this.#callsMax;
-  }
-
-  /** How the nodes serve the writes of one key. It is `serial` until a response shows otherwise. */
-  keyWritesIn(bucket: string | undefined): "serial" | "concurrent" {
-    return this.#concurrentBuckets.has(bucket) ? "concurrent" : "serial";
-  }
-
-  /** @param context the causal context of a successful write, which only a `siblings` bucket returns */
-  observeWrite(bucket: string | undefined, context: unknown): void {
-    if (this.#concurrentBuckets.size >= BUCKETS_MAX) this.#concurrentBuckets.clear();
-    if (context === undefined) this.#concurrentBuckets.add(bucket);
-    else this.#concurrentBuckets.delete(bucket);
   }
 
   /** @param header the `KV-Batch-Concurrency` of a batch's response */

@@ -29,8 +29,6 @@ interface RoutingTable {
 
 interface BucketState {
   table: RoutingTable | undefined;
-  /** Its latest write returned a causal context. */
-  isSiblings?: boolean;
   /** Since the last refresh. */
   requests: number;
   refreshedAt: number;
@@ -49,6 +47,8 @@ export class Router {
   readonly #distances: DistanceProbes;
   readonly #now: () => number;
   readonly #buckets = new Map<string, BucketState>();
+  /** Learned from writes, because the routes of `siblings` and `strong` buckets look the same. */
+  readonly #isSiblings = new Map<string, boolean>();
   #isRefreshing = false;
 
   constructor(
@@ -86,16 +86,23 @@ export class Router {
     const replicas = table.reads[partition] ?? [];
     if (method === "GET") return replicas;
     const writers = table.writes[partition] ?? [];
-    if (this.#buckets.get(bucket)?.isSiblings !== true) return writers;
+    if (this.#isSiblings.get(bucket) !== true) return writers;
     // Any replica can sequence a `siblings` write. Using only the first keeps contexts small, but is not worth a detour.
     const nearest = nearestOf(replicas.filter(({ ejected }) => ejected === undefined));
     return nearest.some((each) => writers.includes(each)) ? writers : replicas;
   }
 
-  /** Learns a bucket's mode from a successful PUT's context, because the routes of `siblings` and `strong` look the same. */
-  observePut(target: string, context: unknown): void {
-    const state = this.#buckets.get(KEY_TARGET.exec(target)?.[1] ?? "");
-    if (state !== undefined) state.isSiblings = context !== undefined;
+  /** @param context the causal context of a successful write, which only a `siblings` bucket returns */
+  observeWrite(target: string, context: unknown): void {
+    const bucket = KEY_TARGET.exec(target)?.[1];
+    if (this.#isSiblings.size > BUCKETS_MAX) this.#isSiblings.clear();
+    if (bucket !== undefined) this.#isSiblings.set(bucket, context !== undefined);
+  }
+
+  /** How the nodes serve the writes of this key. It is `serial` until a response shows otherwise. */
+  keyWritesOf(target: string): "serial" | "concurrent" {
+    const bucket = KEY_TARGET.exec(target)?.[1] ?? "";
+    return this.#isSiblings.get(bucket) === false ? "concurrent" : "serial";
   }
 
   /** The one endpoint that should get this write, as in a `strong` or `siblings` bucket. */

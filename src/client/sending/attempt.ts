@@ -130,7 +130,7 @@ export async function attemptAt<T>(
       if (noteResponse(exchanged.response, { endpoint, from }, callContext)) ended = "responded";
       call.session?.note(exchanged.response);
       if (call.method === "PUT" && exchanged.response.status === 204)
-        callContext.router.observePut(call.target, exchanged.response.headers.get("kv-context"));
+        callContext.router.observeWrite(call.target, exchanged.response.headers.get("kv-context"));
       if (call.batchable !== undefined && call.method === "GET") {
         endpoint.batching.observeReads(1, exchanged.response.body.length);
       }

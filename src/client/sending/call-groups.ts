@@ -1,6 +1,7 @@
 import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
 import type { Call } from "./call.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";
+import type { Router } from "../endpoints/router.ts";
 import { Fifo } from "./fifo.ts";
 
 /** Fewer calls gain too little from a batch to wait for each other. */
@@ -60,7 +61,7 @@ export class CallGroups<T extends Grouped> {
    * Pass them to {@link release} when the batch has ended.
    * @returns none if the leader should be sent alone
    */
-  followersOf(leader: T, endpoint: Endpoint, load: ClientLoad): readonly T[] {
+  followersOf(leader: T, endpoint: Endpoint, router: Router, load: ClientLoad): readonly T[] {
     const group = leader.group === undefined ? undefined : this.#groups.get(leader.group);
     if (group === undefined || group.count < BATCH_CALLS_MIN) return NONE;
     const size = Math.min(
@@ -72,8 +73,7 @@ export class CallGroups<T extends Grouped> {
     if (size < BATCH_CALLS_MIN || endpoint.cooldownMs > 0) return NONE;
     const isRead = leader.call.method === "GET";
     if (!endpoint.batching.allows(isRead ? "reads" : "writes")) return NONE;
-    const perKeyMax =
-      KEY_FOLLOWERS_MAX[endpoint.batching.keyWritesIn(leader.call.batchable?.bucket)];
+    const perKeyMax = KEY_FOLLOWERS_MAX[router.keyWritesOf(leader.call.target)];
     const followers: T[] = [];
     let bytes = 0;
     while (followers.length < size - 1) {

@@ -295,7 +295,7 @@ export class CallQueue {
     const { bytes, call, tried } = waiting;
     const endpoint = this.#endpoints.pickFree(tried, bytes, () => this.#router.preferred(call));
     if (endpoint === undefined) return false;
-    const followers = this.#groups.followersOf(waiting, endpoint, {
+    const followers = this.#groups.followersOf(waiting, endpoint, this.#router, {
       inFlight: this.#callsInFlight,
       endpoints: this.#endpoints.all.length,
     });

@@ -59,8 +59,6 @@ export interface Call<T> {
 export interface Batchable<T> {
   /** Only calls of the same group share a request. */
   readonly group: string;
-  /** undefined: the default bucket. */
-  readonly bucket: string | undefined;
   /** Equal for calls to the same key. A match between different keys or buckets is harmless. */
   readonly key: string;
   /** Roughly the size of the operation. */

@@ -129,7 +129,7 @@ interface BatchContext {
 
 /** The calls of a group agree in their timeout and trace context, and either all read or all write. */
 function batchCall(
-  { batchable, method, target, headers: { traceparent, tracestate }, timeoutMs }: Call<unknown>,
+  { method, target, headers: { traceparent, tracestate }, timeoutMs }: Call<unknown>,
   calls: readonly Call<unknown>[],
   { endpoint, router, signal }: BatchContext,
 ): Call<readonly Result[]> {
@@ -156,10 +156,8 @@ function batchCall(
       endpoint.batching.observeConcurrency(response.headers.get("kv-batch-concurrency"));
       if (reads) endpoint.batching.observeReads(operations.length, response.body.length);
       const [sample] = results;
-      if (isJsonObject(sample) && sample["status"] === 204) {
-        endpoint.batching.observeWrite(batchable?.bucket, sample["context"]);
-        if (method === "PUT") router.observePut(target, sample["context"]);
-      }
+      if (isJsonObject(sample) && sample["status"] === 204)
+        router.observeWrite(target, sample["context"]);
       const date = isoOf(response.headers.get("date"));
       return {
         value: calls.map((call, at) => resultOf(results[indexes[at] as number], call, date)),
