@@ -71,15 +71,14 @@ describe("alerts", () => {
 
 describe("runbooks", () => {
   test.each(RUNBOOK_PAGES)(
-    "%s has the three standard sections and a command, and names only existing metrics",
+    "%s starts with the action, has a check and a command, and names only existing metrics",
     (page) => {
       const text = read("docs", "runbooks", `${page}.md`);
       const headings = text.split("\n").filter((line) => line.startsWith("#"));
       expect(headings).toEqual([
         `# ${page}`,
-        "## What it means",
-        "## How to see it",
         "## What to do",
+        "## Check the result",
       ]);
       expect(text).toMatch(/kv status|curl /);
       expect(unknownSeries(text)).toEqual([]);
