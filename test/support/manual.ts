@@ -10,3 +10,8 @@ export function documentedScripts(page: string, heading: string): readonly strin
   if (scripts.length === 0) throw new Error(`${page} has no commands under "${heading}"`);
   return scripts;
 }
+
+/** Makes a documented script call `./kv`, which the test has linked into its working directory. */
+export function withLocalKv(script: string): string {
+  return script.replaceAll(/^( *|exec )kv /gm, "$1./kv ");
+}

@@ -6,7 +6,7 @@ import { mkdirSync, readdirSync, symlinkSync, utimesSync, writeFileSync } from "
 import { join } from "node:path";
 import process from "node:process";
 import { expect, onTestFinished, test } from "vitest";
-import { documentedScripts } from "../../support/manual.ts";
+import { documentedScripts, withLocalKv } from "../../support/manual.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { KV_PATH } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
@@ -38,7 +38,7 @@ test.each<[string, readonly NodeJS.Signals[]]>([
     await using proxy = node;
 
     const env = { PATH: process.env["PATH"], KV_ENDPOINTS: proxy.url, KV_PROFILE: "none" };
-    const script = spawn("sh", ["-c", SCRIPT], { cwd, env, stdio: "ignore" });
+    const script = spawn("sh", ["-c", withLocalKv(SCRIPT)], { cwd, env, stdio: "ignore" });
     onTestFinished(() => void script.kill("SIGKILL"));
     const exited = once(script, "exit");
     await Promise.race([halted, exited]);

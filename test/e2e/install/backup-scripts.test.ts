@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { folderPrefix } from "../../support/processes/leftovers.ts";
-import { documentedScripts } from "../../support/manual.ts";
+import { documentedScripts, withLocalKv } from "../../support/manual.ts";
 import { needs } from "../../support/needs.ts";
 import { KV_PATH, kv } from "../../support/processes/real-kv.ts";
 
@@ -35,7 +35,7 @@ test.skipIf(!needs("openssl"))(
     await symlink(KV_PATH, join(folder, "kv"));
     const run = async (url: string | undefined, script: string): Promise<string> => {
       const env = { KV_ENDPOINTS: url ?? "", KV_CA: testCa.ca, KV_CERT: cert, KV_KEY: key };
-      const result = await kv(["-c", script], { command: "sh", cwd: folder, env });
+      const result = await kv(["-c", withLocalKv(script)], { command: "sh", cwd: folder, env });
       expect(result).toMatchObject({ exitCode: 0 });
       return result.stdout.toString();
     };

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { beforeEach, describe, expect, test } from "vitest";
 import { commandOf } from "../../../src/cli/dev/process-command.ts";
+import { withLocalKv } from "../../support/manual.ts";
 import { kvMain } from "../../support/build-of.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { killIfCommandMatches } from "../../support/processes/dev-cluster.ts";
@@ -70,7 +71,7 @@ describe("kv serve", () => {
     const client = await KeepAliveConnection.open(Number(port));
     await client.startUnfinishedRequest();
     // Stopping the only node means downtime, which the script's `kv member ok-to-stop` would otherwise refuse.
-    const script = restart.replace("--wait", "--wait --accept-downtime");
+    const script = withLocalKv(restart).replace("--wait", "--wait --accept-downtime");
     const newProcess = new Subprocess(["-c", script.replace("./kv serve", "exec ./kv serve")], {
       env: { KV_ENDPOINTS: config.listen },
       cwd: folder,

@@ -5,7 +5,7 @@
 import { symlink } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { documentedScripts } from "../../support/manual.ts";
+import { documentedScripts, withLocalKv } from "../../support/manual.ts";
 import { freeDevPort } from "../../support/processes/dev-cluster.ts";
 import { KV_PATH, kv, Subprocess } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
@@ -28,7 +28,7 @@ test("the manual's scripts fail over to a mirror cluster, then fail back and rec
   };
   const runScript = async (script = ""): Promise<string> => {
     // The manual's ports 7080 (site a) and 7280 (site b) become `port` and `port` + 200.
-    const withTestPorts = script.replaceAll(
+    const withTestPorts = withLocalKv(script).replaceAll(
       /:(7[02]80)\b/g,
       (_, old) => `:${Number(old) - 7080 + port}`,
     );

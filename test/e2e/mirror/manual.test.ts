@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { copyFile, rm, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { documentedScripts } from "../../support/manual.ts";
+import { documentedScripts, withLocalKv } from "../../support/manual.ts";
 import { needs } from "../../support/needs.ts";
 import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
@@ -41,14 +41,20 @@ class ManualSites {
     const ports = await freePorts(4);
     for (const [index, site] of NAMES.entries())
       await this.#configure(site, ports.slice(2 * index));
-    for (const site of NAMES) await this.run(at(site, PREPARE));
     onTestFinished(async () => void (await Promise.all(NAMES.map((site) => this.stop(site)))));
+    await Promise.all(NAMES.map((site) => this.start(site, "kv serve --config east.json")));
+    for (const site of NAMES) await this.run(at(site, PREPARE));
+    for (const site of NAMES) {
+      // A rebuilt site starts with these users.
+      await this.kv(site, `user export > users.json; cp users.json ${site}-users.json`);
+      await this.stop(site);
+    }
     await Promise.all(NAMES.map((site) => this.start(site)));
   }
 
   /** @returns stdout */
   async run(script: string): Promise<string> {
-    const text = script.replaceAll(
+    const text = withLocalKv(script).replaceAll(
       /https:\/\/(\w+)\.example:8443/g,
       (url, site: string) => this.#urls.get(site) ?? url,
     );
@@ -66,9 +72,9 @@ class ManualSites {
     await vi.waitFor(async () => assert.match(await this.kv(site, line), output), EVENTUALLY);
   }
 
-  async start(site: Name): Promise<void> {
+  async start(site: Name, command = SERVE): Promise<void> {
     const env = { ...this.#env, KV_SECRET: site.repeat(8) };
-    const argv = ["-c", `exec ${at(site, SERVE)}`];
+    const argv = ["-c", `exec ${withLocalKv(at(site, command))}`];
     this.#nodes.set(site, new Subprocess(argv, { command: "sh", cwd: this.#cwd, env }));
     await this.until(site, "status -o json || true", /"final": ?[^n\s]/);
   }
@@ -96,7 +102,7 @@ class ManualSites {
       listen: `127.0.0.1:${port}`,
       peerListen: `127.0.0.1:${peerPort}`,
       peers: `n1=127.0.0.1:${peerPort}`,
-      users: `${site}-users.json`,
+      initialUsers: `${site}-users.json`,
       tlsCa: ca,
       tlsCert: cert,
       tlsKey: key,
@@ -105,7 +111,7 @@ class ManualSites {
     };
     await writeFile(join(this.#cwd, `${site}.json`), JSON.stringify(config));
     await this.run(`umask 077
-      ./kv user add ada --role operator --users ${config.users} > ${site}-ada.token
+      ./kv user add ada --role operator --users ${config.initialUsers} > ${site}-ada.token
       ./kv profile save ${site} -e ${url} --ca ${ca} --token-file ${site}-ada.token`);
   }
 }
