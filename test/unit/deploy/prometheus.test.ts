@@ -75,11 +75,7 @@ describe("runbooks", () => {
     (page) => {
       const text = read("docs", "runbooks", `${page}.md`);
       const headings = text.split("\n").filter((line) => line.startsWith("#"));
-      expect(headings).toEqual([
-        `# ${page}`,
-        "## What to do",
-        "## Check the result",
-      ]);
+      expect(headings).toEqual([`# ${page}`, "## What to do", "## Check the result"]);
       expect(text).toMatch(/kv status|curl /);
       expect(unknownSeries(text)).toEqual([]);
     },
