@@ -207,8 +207,7 @@ export class Coordinator implements Operations {
       // `errorOf` adds the bucket's sizes to a `quota-exceeded` error, and returns any other unchanged.
       throw quota === undefined ? error : this.#quotas.errorOf(quota, error);
     } finally {
-      // The budget adapts to how its writes fare, so it is told whether this one succeeded.
-      if (budget !== undefined) this.#writeBudget.release(budget, { isDone: hasSucceeded });
+      if (budget !== undefined) this.#writeBudget.release(budget, { hasSucceeded });
       if (quota !== undefined) this.#quotas.release(quota);
     }
   }

@@ -66,9 +66,8 @@ export class WriteBudget {
     return { claim, timeoutMs, begunAt: this.#clock.now() };
   }
 
-  /** @param isDone whether the write succeeded */
-  release({ claim, begunAt }: BudgetReservation, { isDone }: { readonly isDone: boolean }): void {
-    this.#adapt(claim.size, { begunAt, isDone });
+  release({ claim, begunAt }: BudgetReservation, { hasSucceeded }: { readonly hasSucceeded: boolean }): void {
+    this.#adapt(claim.size, { begunAt, hasSucceeded });
     this.#queue.release(claim);
   }
 
@@ -77,13 +76,13 @@ export class WriteBudget {
     if (!this.appliesTo(claim.size)) return write(claim.timeoutMs);
     return this.#queue.run(claim, async (leftMs) => {
       const begunAt = this.#clock.now();
-      let isDone = false;
+      let hasSucceeded = false;
       try {
         const written = await write(leftMs);
-        isDone = true;
+        hasSucceeded = true;
         return written;
       } finally {
-        this.#adapt(claim.size, { begunAt, isDone });
+        this.#adapt(claim.size, { begunAt, hasSucceeded });
       }
     });
   }
@@ -91,7 +90,7 @@ export class WriteBudget {
   /** Halves the budget after a slow write, and grows it after a fast one. */
   #adapt(
     bytes: number,
-    { begunAt, isDone }: { readonly begunAt: Instant; readonly isDone: boolean },
+    { begunAt, hasSucceeded }: { readonly begunAt: Instant; readonly hasSucceeded: boolean },
   ): void {
     const now = this.#clock.now();
     const { bytesMax } = this.#budget;
@@ -103,7 +102,7 @@ export class WriteBudget {
       return;
     }
     // A fast failure says nothing about disk throughput.
-    if (!isDone) return;
+    if (!hasSucceeded) return;
     // A round is one full budget of writes. Slow start: until the first slow write, the budget doubles with each round.
     // After that it grows by the size of one write per round.
     const isSlowStart = this.#shrunkAt === Number.NEGATIVE_INFINITY;

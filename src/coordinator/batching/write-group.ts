@@ -23,12 +23,12 @@ import {
 } from "../rounds/query-timestamp.ts";
 import { connectionFailure, writeFailure, type WritePlan } from "../rounds/replicate.ts";
 import { cachedCosts, queryOrder } from "../rounds/round.ts";
-import { mayBeRetry } from "../rounds/fence-attempts.ts";
+import { mayBeRetry } from "../rounds/attempt-barrier.ts";
 import { GroupRound, type EndedSubgroup, type SubgroupQuorum } from "../rounds/group-round.ts";
 import type { GroupRun, Group, GroupedKey, WriteItem } from "./plan.ts";
 import { replicateGroup, type PlannedRecord, type SubgroupWrite } from "./replicate-group.ts";
 import type { Dot } from "../../core/version/dot.ts";
-import { checkRetries, type StoredRetry } from "./fence-group.ts";
+import { checkRetries, type StoredRetry } from "./barrier-group.ts";
 import { restoreBase, restoredRecord } from "../rounds/restore-write.ts";
 
 interface KeyWrite extends TimestampQuery {

@@ -10,7 +10,7 @@ import {
   type WriteOperation,
 } from "../protocol.ts";
 import { confirmKnown } from "../rounds/known-write.ts";
-import { fenceAttempts, mayBeRetry } from "../rounds/fence-attempts.ts";
+import { raiseBarrier, mayBeRetry } from "../rounds/attempt-barrier.ts";
 import { announcedAttempt, queryTimestamp } from "../rounds/query-timestamp.ts";
 import {
   assignPromptly,
@@ -80,7 +80,7 @@ async function writeInSession(
  *    timestamp is above both that and the clock reading. If the query finds the write id, another attempt has been
  *    applied, and that one is confirmed instead.
  * 3. Send the record to all N replicas, and wait for W durable acknowledgements. If another attempt may still be
- *    running with a higher timestamp, `fenceAttempts` makes the key's later writes take timestamps above that one, so
+ *    running with a higher timestamp, `raiseBarrier` makes the key's later writes take timestamps above that one, so
  *    that it cannot replace them.
  *
  * The timestamp never changes once a replica may have the record. Suppose that A were written first, and moved above a
@@ -122,6 +122,6 @@ async function writeAbove(
   const acked = await replicate(plan, order, replicated, modules);
   // `hasRival`: a replica has seen the query of another attempt, even if the client calls this one the first.
   if (attempt !== undefined && (mayBeRetry(plan) || query.hasRival))
-    await fenceAttempts(plan, order, { tag: attempt.tag, stored: { record, timestamp } }, modules);
+    await raiseBarrier(plan, order, { tag: attempt.tag, stored: { record, timestamp } }, modules);
   return { version: { timestamp, writeId: plan.identity.writeId }, acked };
 }

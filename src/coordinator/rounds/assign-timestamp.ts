@@ -141,7 +141,7 @@ export function recordAbove(
  *
  * - The retry may have been acknowledged between the two responses, and 200 may be the client's next write, B. A at 201
  *   would undo B.
- * - A retry makes later writes exceed the timestamps that other attempts have announced (`fenceAttempts`). n1 would
+ * - A retry makes later writes exceed the timestamps that other attempts have announced (`raiseBarrier`). n1 would
  *   report 100, so B could get 101 and lose against A.
  *
  * The second query announces 201, and finds the write id if a retry has been acknowledged. That is certain only if

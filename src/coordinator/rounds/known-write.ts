@@ -14,7 +14,7 @@ import { withRecent } from "../../core/version/lww/lww-record.ts";
 import { findRecent, recentOf, withEntry } from "../../core/version/recent-writes.ts";
 import { withChanges } from "../../core/version/siblings/siblings.ts";
 import { unlistedHashOf, type WriteIdentity } from "../../core/version/write-identity.ts";
-import { fenceAttempts } from "./fence-attempts.ts";
+import { raiseBarrier } from "./attempt-barrier.ts";
 
 interface KnownWrite {
   /** The replicas that reported the write id: another attempt has reached them. */
@@ -68,11 +68,11 @@ export async function confirmKnown(
   // A replica has the write, so no failure may report "not applied". An attempt number above 1 ensures that.
   const asRetry = { ...plan, attempt: 2 };
   const acked = await replicate(asRetry, order, { record, timestamp, purpose: "repair" }, modules);
-  // A stalled third attempt with timestamp 150 would replace the client's next write at 101. `fenceAttempts` makes it
+  // A stalled third attempt with timestamp 150 would replace the client's next write at 101. `raiseBarrier` makes it
   // lose: for `lww`, it records 150 on the replicas, so that the next write gets at least 151.
   if (announced !== undefined) {
     const stored = { record, timestamp };
-    await fenceAttempts(plan, order, { tag: announced.tag, stored }, modules);
+    await raiseBarrier(plan, order, { tag: announced.tag, stored }, modules);
   }
   return { version: { timestamp, writeId }, acked };
 }

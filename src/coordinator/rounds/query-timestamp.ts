@@ -123,7 +123,7 @@ export class SharedQueries {
 /**
  * What a write announces in its timestamp queries. An attempt is one try of a write; all have the same write id.
  * Replicas note it, because a stalled attempt could otherwise overwrite a later write. Say an `lww` attempt announces
- * timestamp 150 and stalls. Its retry finds the note, and makes later writes go above 150 (`fence-attempts.ts`).
+ * timestamp 150 and stalls. Its retry finds the note, and makes later writes go above 150 (`attempt-barrier.ts`).
  *
  * Nothing is announced in two cases:
  *

@@ -19,7 +19,7 @@ import { sleep } from "../../ports/clock.ts";
 import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
 import type { Forwarded } from "../rounds/forward.ts";
 import { confirmKnown } from "../rounds/known-write.ts";
-import { fenceAttempts, mayBeRetry } from "../rounds/fence-attempts.ts";
+import { raiseBarrier, mayBeRetry } from "../rounds/attempt-barrier.ts";
 import { announcedAttempt, queryTimestamp, SharedQueries } from "../rounds/query-timestamp.ts";
 import {
   awaitPersisted,
@@ -64,7 +64,7 @@ interface RecordChange {
  * first becomes a new actor.
  *
  * A client's retry, or a second forwarding, is another attempt of the same write, with the same write id. Attempts can
- * overlap, and each may create a version. The record then gets a mark that names the one that counts (`fenceAttempts`).
+ * overlap, and each may create a version. The record then gets a mark that names the one that counts (`raiseBarrier`).
  *
  * A write uses three limits that derive from the GC watermarks:
  *
@@ -199,7 +199,7 @@ export class SiblingsSequencer {
     // Step 6. `hasRival`: another attempt has queried a replica, and may still be running.
     if (attempt !== undefined && (mayBeRetry(plan) || query.hasRival)) {
       const stored = { record, timestamp, actor };
-      await fenceAttempts(plan, order, { tag: attempt.tag, stored }, modules);
+      await raiseBarrier(plan, order, { tag: attempt.tag, stored }, modules);
     }
     return {
       version,

@@ -14,7 +14,7 @@ const ATTEMPTS_MAX = 2 ** 18;
  * A client that times out retries with the same write id, but its first attempt may still be alive. Say that it has
  * taken timestamp 300 and stalled. If the retry succeeded with 200, and another client then wrote with 250, the first
  * attempt could still arrive and overwrite that later write. So the response to a query has the highest timestamp of
- * the write's other attempts (`rivalOf`). The retry then stores a guard in the key's record (`fenceAttempts`), so that
+ * the write's other attempts (`rivalOf`). The retry then stores a guard in the key's record (`raiseBarrier`), so that
  * later writes go above 300. See docs/design/017-write-ids.md.
  *
  * An entry is needed only until the retry, which a client must send within a minute (`RETRY_HORIZON_MS`), and is kept

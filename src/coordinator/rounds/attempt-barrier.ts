@@ -33,14 +33,14 @@ interface StoredWrite {
   readonly actor?: ActorId;
 }
 
-/** Whether the write needs {@link fenceAttempts} even if its query has met no other attempt. */
+/** Whether the write needs {@link raiseBarrier} even if its query has met no other attempt. */
 export function mayBeRetry({ identity, isRetry }: WritePlan): boolean {
   return isRetry === true || mayBeUnmarkedRetry(identity);
 }
 
 /**
- * The last step of a retried `lww` or `siblings` write, between its write phase and its acknowledgement. It is
- * unrelated to the write fence of tombstone GC.
+ * The attempt barrier is the last step of a retried `lww` or `siblings` write, between its write phase and its
+ * acknowledgement.
  *
  * Invariant: once the retry is acknowledged, every other attempt of the write loses against all later writes. An
  * attempt that queries from now on finds the write id and stops. But one that has passed its query may still write, or
@@ -67,7 +67,7 @@ export function mayBeRetry({ identity, isRetry }: WritePlan): boolean {
  * @param tag distinguishes this attempt from the others with the same write id
  * @throws KvError `write-unknown`
  */
-export async function fenceAttempts(
+export async function raiseBarrier(
   plan: WritePlan,
   order: readonly NodeId[],
   { tag, stored }: Pick<QueryingAttempt, "tag"> & { readonly stored: StoredWrite },

@@ -10,7 +10,7 @@ import type { Deadline } from "../rounds/deadline.ts";
 import { GroupRound, type SubgroupQuorum } from "../rounds/group-round.ts";
 import type { WritePlan } from "../rounds/replicate.ts";
 import type { RoundModules } from "../rounds/round.ts";
-import { witnessSizeOf } from "../rounds/fence-attempts.ts";
+import { witnessSizeOf } from "../rounds/attempt-barrier.ts";
 
 /** A retried `lww` write that W replicas have just stored. */
 export interface StoredRetry extends Pick<QueryingAttempt, "tag"> {
@@ -27,7 +27,7 @@ export interface StoredRetry extends Pick<QueryingAttempt, "tag"> {
  *
  * Each attempt announces its timestamp to the replicas in its timestamp query phase, so this asks them for the highest
  * one. If that is above the retry's, or too few replicas respond, the write runs again as a single operation. That
- * fences the other attempts, by making the key's later writes take timestamps above 150 (`fenceAttempts`).
+ * raises the attempt barrier, which makes the key's later writes take timestamps above 150 (`raiseBarrier`).
  */
 export function checkRetries(
   retries: readonly StoredRetry[],
