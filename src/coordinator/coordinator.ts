@@ -1,4 +1,5 @@
 import type { BucketProperties } from "../core/buckets/bucket.ts";
+import { withoutExtra } from "../core/buckets/quorum-sizes.ts";
 import { KvError, type Outcome } from "../core/errors.ts";
 import { type BucketName, type Key, parseWriteId, type WriteId } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
@@ -438,8 +439,8 @@ export class Coordinator implements Operations {
     const { mode } = bucket;
     const set = clusterConfig().layout.replicaSet(partitionOfRecordKey(key), bucket);
     const { extra, list: preferenceList, w } = set;
-    // A quorum adds `extra` to R by itself. The cap is there because N may have been lowered since the caller counted.
-    const r = Math.min(set.n, Math.max(1, replicas - extra));
+    // N may have been lowered since the caller counted.
+    const r = Math.min(set.n, Math.max(1, withoutExtra(replicas, set)));
     const timeoutMs = this.#admission.timeoutMs(undefined);
     const deadline = new Deadline(clock, Math.min(timeoutMs, until - clock.now()), timeoutMs);
     // Makes a rebalance wait for this repair, as for a client's operation.

@@ -1,3 +1,4 @@
+import { readsNeeded, writesNeeded } from "../core/buckets/quorum-sizes.ts";
 import { explain } from "../core/explain/explanation.ts";
 import type { ReadResponse } from "../core/messages/response.ts";
 import type { ExplainResult } from "../ports/operations.ts";
@@ -19,10 +20,9 @@ export async function explainKey(
   deadline: Deadline,
   modules: ProtocolModules,
 ): Promise<ExplainResult> {
-  const { key, preferenceList, extra } = target;
-  const { n, r, w } = target.replicas;
-  // While a partition moves, it has `extra` replicas beyond N, and every quorum grows by as many.
-  const properties = { ...target.properties, n: n + extra, r: r + extra, w: w + extra };
+  const { key, preferenceList, replicas } = target;
+  const sizes = { n: preferenceList.length, r: readsNeeded(replicas), w: writesNeeded(replicas) };
+  const properties = { ...target.properties, ...sizes };
   const responses = new AllResponses<ReadResponse>(preferenceList);
   const round = new Round<ReadResponse>(
     {

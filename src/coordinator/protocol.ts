@@ -130,8 +130,7 @@ export function checkNotDelayed(
 }
 
 /**
- * Fills in a write's defaults and its write id (the idempotency key): the first step of `write` in every mode. `extra`
- * counts the replicas beyond N while a rebalance moves the partition.
+ * Fills in a write's defaults and its write id (the idempotency key): the first step of `write` in every mode.
  *
  * @throws KvError as {@link checkNotDelayed}
  */

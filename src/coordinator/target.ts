@@ -23,7 +23,6 @@ export interface Target {
   /** The replicas with their N, R and W. `preferenceList` and `extra` are shortcuts to its `list` and `extra`. */
   readonly replicas: ReplicaSet;
   readonly preferenceList: readonly NodeId[];
-  /** How many replicas the list has beyond N while the partition is moving. Add this to R, W or any other quorum. */
   readonly extra: number;
   /** The number of the layout from which the replicas were taken. */
   readonly epoch: number;

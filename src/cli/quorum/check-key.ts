@@ -1,5 +1,6 @@
 import type { ExplainedReplica, KeyExplanation } from "../../client/responses/key-explanation.ts";
 import { assert } from "../../core/assert.ts";
+import { withExtra } from "../../core/buckets/quorum-sizes.ts";
 import type { Conditions } from "../../core/quorum/availability.ts";
 import { obstaclesOf, roleOf, stateOf, type BucketQuorums, type Role } from "./bucket-quorums.ts";
 import { verdictOf, type Side, type Verdict } from "./verdict.ts";
@@ -38,7 +39,7 @@ export function checkKey(quorums: BucketQuorums, explained: KeyExplanation): Key
     ...roleOf(replica.node, conditions),
   }));
   const obstacles = obstaclesOf(quorums, placed, conditions);
-  const read = sideOf(obstacles.read ?? repairObstacle(explained, quorums.r + placed.extra));
+  const read = sideOf(obstacles.read ?? repairObstacle(explained, withExtra(quorums.r, placed)));
   const write = sideOf(obstacles.write);
   const isDegraded = replicas.some((one) => one.state !== "up" || one.agreement !== "agrees");
   return { partition, replicas, read, write, verdict: verdictOf([read, write], isDegraded) };

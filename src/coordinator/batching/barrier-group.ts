@@ -1,4 +1,5 @@
 import type { QueryingAttempt } from "../../core/attempts/attempt.ts";
+import { barrierNeeded, sizesOf } from "../../core/buckets/quorum-sizes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { TimestampQuery } from "../../core/messages/key-group.ts";
@@ -10,7 +11,6 @@ import type { Deadline } from "../rounds/deadline.ts";
 import { GroupRound, type SubgroupQuorum } from "../rounds/group-round.ts";
 import type { WritePlan } from "../rounds/replicate.ts";
 import type { RoundModules } from "../rounds/round.ts";
-import { witnessSizeOf } from "../rounds/attempt-barrier.ts";
 
 /** A retried `lww` write that W replicas have just stored. */
 export interface StoredRetry extends Pick<QueryingAttempt, "tag"> {
@@ -72,7 +72,7 @@ class RetryCheck implements SubgroupQuorum<TimestampQuery, TimestampQueryRespons
     this.replicas = replicas;
     this.first = replicas.length;
     this.retry = retry;
-    this.witnesses = new WitnessQuorum(witnessSizeOf(retry.plan, replicas));
+    this.witnesses = new WitnessQuorum({ replicas, needed: barrierNeeded(sizesOf(retry.plan)) });
   }
 
   add(node: NodeId, response: GroupResponse<TimestampQueryResponse>): void {

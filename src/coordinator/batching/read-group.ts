@@ -1,5 +1,6 @@
 import { assert } from "../../core/assert.ts";
 import type { Mode } from "../../core/buckets/bucket.ts";
+import { withExtra } from "../../core/buckets/quorum-sizes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { DigestResponse, ReadResponse } from "../../core/messages/response.ts";
@@ -196,8 +197,7 @@ class SubgroupRead implements SubgroupQuorum<RecordKey, Found> {
     this.keys = keys;
     this.items = keys.map(({ target }) => target.key);
     this.replicas = replicas;
-    // While a partition moves, it has `extra` replicas beyond N, and every quorum grows by as many.
-    this.first = r + keys[0].target.extra;
+    this.first = withExtra(r, keys[0].target);
     this.tally = new Tally({ replicas, needed: this.first });
   }
 

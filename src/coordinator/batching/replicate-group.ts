@@ -1,4 +1,5 @@
 import { assert } from "../../core/assert.ts";
+import { withoutExtra, writesNeeded } from "../../core/buckets/quorum-sizes.ts";
 import type { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { WriteQuorum } from "../../core/quorum/write-quorum.ts";
@@ -40,11 +41,10 @@ export async function replicateGroup<W extends PlannedRecord>(
     const subgroup = round.addSubgroup(replicas, replicas.length);
     for (const write of writes) {
       const { key, plan, record } = write;
-      // While a partition moves, a quorum needs `extra` more replicas. The client's count leaves them out.
-      const quorum = new WriteQuorum({ replicas, needed: plan.w + plan.extra });
+      const quorum = new WriteQuorum({ replicas, needed: writesNeeded(plan) });
       subgroup.include({ quorum, deadline, key, record }, (result) => {
         assert(result !== undefined, "a write goes to all replicas, so it needs no other round");
-        if (result.end === "met") return onEnd(write, quorum.acked - plan.extra);
+        if (result.end === "met") return onEnd(write, withoutExtra(quorum.acked, plan));
         onEnd(write, replicationFailure(plan, { ...result, quorum, timestamp: record.timestamp }));
       });
     }

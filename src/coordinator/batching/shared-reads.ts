@@ -1,3 +1,4 @@
+import { withExtra } from "../../core/buckets/quorum-sizes.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { Bucket } from "../../core/layout/replica-set.ts";
 import type { DigestResponse, ReadResponse } from "../../core/messages/response.ts";
@@ -41,11 +42,11 @@ export class SharedReads {
   async read(operation: ReadOperation): Promise<ReadResult> {
     const modules = this.#modules;
     const { request, target, r, deadline } = operation;
-    const { key, preferenceList, extra, properties } = target;
+    const { key, preferenceList, properties } = target;
     const protocol = PROTOCOLS[properties.mode];
     if (deadline.begunAt < (this.#aloneUntil.get(properties) ?? 0))
       return await protocol.read(operation, modules);
-    const needed = r + extra;
+    const needed = withExtra(r, target);
     const quorum = new Replies(new Tally({ replicas: preferenceList, needed }));
     const round = { preferenceList, first: needed, quorum, deadline, bytes: 0, key };
     const result = await this.#rounds.run(round);

@@ -1,3 +1,4 @@
+import { querySizeOf } from "../../core/buckets/quorum-sizes.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
@@ -15,12 +16,7 @@ import {
   recordAbove,
   type AssignedTimestamp,
 } from "../rounds/assign-timestamp.ts";
-import {
-  announcedAttempt,
-  refuseIfInconclusive,
-  queryFailure,
-  querySizeOf,
-} from "../rounds/query-timestamp.ts";
+import { announcedAttempt, refuseIfInconclusive, queryFailure } from "../rounds/query-timestamp.ts";
 import { connectionFailure, writeFailure, type WritePlan } from "../rounds/replicate.ts";
 import { cachedCosts, queryOrder } from "../rounds/round.ts";
 import { mayBeRetry } from "../rounds/attempt-barrier.ts";
@@ -78,8 +74,7 @@ export async function writeGroup(
   const quorums: SubgroupQuery[] = [];
   for (const keys of subgroups.values()) {
     const { extra, preferenceList, replicas } = keys[0].target;
-    // `extra` counts the replicas beyond N while the partition is moving. Quorums grow by that number.
-    const size = querySizeOf({ extra, r: replicas.r, w }, queryOrder(costs, preferenceList));
+    const size = querySizeOf({ n: replicas.n, r: replicas.r, w, extra }, queryOrder(costs, preferenceList));
     const writes: KeyWrite[] = [];
     for (const grouped of keys) {
       const { item: request, target } = grouped;

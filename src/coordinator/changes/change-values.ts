@@ -1,6 +1,6 @@
+import { writeBackQuorumSize } from "../../core/buckets/quorum-sizes.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
-import { writeBackQuorumSize } from "../../core/quorum/read-quorum.ts";
 import type { Change, ChangesRequest, ReadResult } from "../../ports/operations.ts";
 import { readValues, type ReadValuesModules } from "../batching/read-values.ts";
 import { targetOf, type Target } from "../target.ts";

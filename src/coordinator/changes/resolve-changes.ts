@@ -1,4 +1,4 @@
-import { holdersNeeded } from "../../core/changes/coverage.ts";
+import { holdersNeeded } from "../../core/buckets/quorum-sizes.ts";
 import {
   covers,
   isStable,

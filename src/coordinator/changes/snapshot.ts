@@ -1,5 +1,6 @@
+import { logsNeeded } from "../../core/buckets/quorum-sizes.ts";
 import type { SnapshotProgress, ChangeCursor } from "../../core/changes/change-cursor.ts";
-import { logsNeeded, uncoveredPartitions } from "../../core/changes/coverage.ts";
+import { uncoveredPartitions } from "../../core/changes/coverage.ts";
 import { mergedOf, type ReplicaVersions } from "../../core/changes/replica-versions.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";

@@ -1,3 +1,4 @@
+import { readsNeeded, withoutExtra } from "../../core/buckets/quorum-sizes.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { Key, NodeId } from "../../core/ids.ts";
@@ -19,7 +20,7 @@ import { queryOrder, Round, type RoundEnd, type RoundModules } from "../rounds/r
 
 export interface GroupPlan {
   readonly range: KeyRange;
-  readonly n: number;
+  readonly extra: number;
   readonly r: number;
   readonly deadline: Deadline;
   /** Replicas may omit keys that are deleted or expired at this timestamp. */
@@ -75,7 +76,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     this.ended = through === undefined;
     // No `through` means that the group has ended. Nothing is requested after that, so any position will do.
     this.through = through ?? range.after;
-    this.acked = Math.min(this.acked, acked - this.#extra);
+    this.acked = Math.min(this.acked, withoutExtra(acked, this.#plan));
     if (clock > this.clock) this.clock = clock;
   }
 
@@ -83,19 +84,6 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   consume(through: Key): void {
     const rest = { ...this.#plan.range, after: through };
     this.entries = this.entries.filter(({ key }) => isWithin(rest, key));
-  }
-
-  /**
-   * The replicas beyond N while the partitions are moving. They may not have the keys yet, so the quorum grows by this
-   * number.
-   */
-  get #extra(): number {
-    return this.#replicas.length - this.#plan.n;
-  }
-
-  /** The size of the quorum. */
-  get #needed(): number {
-    return this.#plan.r + this.#extra;
   }
 
   /**
@@ -110,7 +98,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   ): Promise<GroupListing | undefined> {
     const { aliveAt, withValues } = this.#plan;
     const connected = this.#replicas.filter((node) => modules.replicas.isConnected(node));
-    if (connected.length < this.#needed) return undefined;
+    if (connected.length < readsNeeded(this.#plan)) return undefined;
     // Only this request asks for values, because it alone shows whether every replica of the quorum has the key.
     const live = await this.#query(connected, { entriesMax, aliveAt, withValues }, modules);
     if (live.end === "deadline") throw this.#failure(live);
@@ -145,7 +133,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   ): Promise<RoundResult> {
     const { partitions } = this;
     const order = queryOrder(modules.replicas, replicas);
-    const needed = this.#needed;
+    const needed = readsNeeded(this.#plan);
     const quorum = new ListQuorum({ replicas: order, needed });
     const range = { ...this.#plan.range, after: this.through };
     const { sizes, warmsCache } = this.#plan;
@@ -191,7 +179,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   }
 
   #failure({ quorum: { acked }, end, failures }: RoundResult): KvError {
-    const needed = this.#needed;
+    const needed = readsNeeded(this.#plan);
     return new KvError(
       end === "deadline" ? "read-timeout" : "read-unavailable",
       `${acked} of ${needed} required replicas responded for ${this.partitions.length} partitions${failures}`,

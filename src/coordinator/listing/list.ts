@@ -34,7 +34,7 @@ const ROUNDS_MAX = 16;
 /** Minimum entries per request, so that a few tombstones do not cost another round. */
 const ENTRIES_MIN = 16;
 
-interface ListPlan extends Omit<GroupPlan, "aliveAt" | "n" | "r" | "warmsCache"> {
+interface ListPlan extends Omit<GroupPlan, "aliveAt" | "extra" | "r" | "warmsCache"> {
   readonly limit: number;
   /**
    * Set for a range read: the only partition that has keys of the range. A bucket with `partitionSegments` places each
@@ -102,8 +102,9 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
   const groups = groupsOf(plan).map((group) => {
     // All partitions of a group have the same replicas, so any one stands for them.
     const replicas = replicasOf(group.partitions[0] ?? 0);
+    const { extra } = replicas;
     return new ListGroup(
-      { range, deadline, sizes, withValues, warmsCache, aliveAt, n: replicas.n, r: rOf(replicas) },
+      { range, deadline, sizes, withValues, warmsCache, aliveAt, extra, r: rOf(replicas) },
       group,
     );
   });

@@ -1,4 +1,4 @@
-import { logsNeeded } from "../../core/changes/coverage.ts";
+import { logQuorumSize } from "../../core/buckets/quorum-sizes.ts";
 import { equalBytes, latin1Text } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { LogPosition, LogResponse } from "../../core/messages/changes.ts";
@@ -101,7 +101,7 @@ function candidateOf(
     return record !== undefined && equalBytes(record.bytes, keyed.record.bytes);
   });
   // At least a majority.
-  const witnessesNeeded = logsNeeded(replicas) - replicas.extra;
+  const witnessesNeeded = logQuorumSize(replicas);
   const name = latin1Text(keyOfRecordKey(keyed.key));
   return { keyed, name, partition, witnesses, witnessesNeeded };
 }

@@ -1,5 +1,6 @@
+import { logsNeeded } from "../../core/buckets/quorum-sizes.ts";
 import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
-import { logsNeeded, uncoveredPartitions } from "../../core/changes/coverage.ts";
+import { uncoveredPartitions } from "../../core/changes/coverage.ts";
 import { sliceBefore, type LogSlice } from "../../core/changes/log-slice.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { hasCode } from "../../core/errors.ts";

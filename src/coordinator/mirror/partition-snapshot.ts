@@ -1,5 +1,5 @@
+import { logsNeeded } from "../../core/buckets/quorum-sizes.ts";
 import type { ChangeCursor, SnapshotProgress } from "../../core/changes/change-cursor.ts";
-import { logsNeeded } from "../../core/changes/coverage.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { mergePages } from "../../core/listing/merge-pages.ts";
 import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";

@@ -1,4 +1,4 @@
-import { holdersNeeded } from "../../core/changes/coverage.ts";
+import { holdersNeeded } from "../../core/buckets/quorum-sizes.ts";
 import { mergedOf, type ReplicaVersions } from "../../core/changes/replica-versions.ts";
 import { equalBytes } from "../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";

@@ -1,10 +1,11 @@
+import { majority } from "../../core/buckets/bucket.ts";
+import { logQuorumSize } from "../../core/buckets/quorum-sizes.ts";
 import {
   cursorText,
   isSnapshotCursor,
   parseCursor,
   type ChangeCursor,
 } from "../../core/changes/change-cursor.ts";
-import { logsNeeded } from "../../core/changes/coverage.ts";
 import { base64url, EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
@@ -269,10 +270,8 @@ function withQuorums(basePlan: ChangesPlan, quorum: "majority" | "complete" | "a
   const replicasOf = (partition: number): ReplicaSet => {
     const replicas = basePlan.replicasOf(partition);
     if (quorum === "all") return { ...replicas, r: replicas.n };
-    const majority = Math.floor(replicas.n / 2) + 1;
-    // `extra` counts the additional replicas of a moving partition. `logsNeeded` adds it to the new `r` again.
-    const needed = quorum === "complete" ? logsNeeded(replicas) - replicas.extra : 0;
-    return { ...replicas, r: Math.max(majority, needed), w: majority };
+    const needed = quorum === "complete" ? logQuorumSize(replicas) : 0;
+    return { ...replicas, r: Math.max(majority(replicas.n), needed), w: majority(replicas.n) };
   };
   return { ...basePlan, replicasOf };
 }

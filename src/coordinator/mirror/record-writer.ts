@@ -1,4 +1,5 @@
 import { majority } from "../../core/buckets/bucket.ts";
+import { nOf } from "../../core/buckets/quorum-sizes.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
@@ -265,11 +266,10 @@ export class RecordWriter {
 
   /**
    * Reads this site's record. A majority has everything up to the fence, because each page was stored on a majority.
-   * The read gets no GC watermark, so that it repairs old tombstones like any other version. `extra` counts the
-   * replicas beyond N during a rebalance.
+   * The read gets no GC watermark, so that it repairs old tombstones like any other version.
    */
   async #readMajority(plan: SequencerPlan): Promise<KvRecord | undefined> {
-    const r = majority(plan.preferenceList.length - plan.extra);
+    const r = majority(nOf(plan));
     const none = (): HlcTimestamp => NO_TIMESTAMP;
     const modules = { ...this.#modules, clusterWatermark: none, highestWatermark: none };
     return (await read({ ...plan, r, readRepair: "blocking" }, modules)).record;

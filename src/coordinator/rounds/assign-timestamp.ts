@@ -1,3 +1,4 @@
+import { hasOverlap } from "../../core/buckets/quorum-sizes.ts";
 import { msOfTimestamp, timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import { mergeRecent, recentOf } from "../../core/version/recent-writes.ts";
@@ -11,7 +12,6 @@ import type { Timestamps } from "../../ports/timestamps.ts";
 import { StorageError } from "../../ports/storage.ts";
 import { writeFailure, type WritePlan } from "./replicate.ts";
 import type { RoundModules } from "./round.ts";
-import { hasOverlap } from "./query-timestamp.ts";
 
 // Gives a write its HLC timestamp, and builds the version that carries it. A node's own timestamps stay below a limit
 // that it has stored on disk (its timestamp or clock lease), so assigning one occasionally has to wait for the disk.

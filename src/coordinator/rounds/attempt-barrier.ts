@@ -1,5 +1,6 @@
 import type { QueryingAttempt } from "../../core/attempts/attempt.ts";
 import { mayBeUnmarkedRetry } from "../../core/attempts/derived-id.ts";
+import { barrierNeeded, sizesOf } from "../../core/buckets/quorum-sizes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { ActorId, NodeId } from "../../core/ids.ts";
 import type { TimestampQueryResponse } from "../../core/messages/response.ts";
@@ -13,8 +14,6 @@ import { withChanges } from "../../core/version/siblings/siblings.ts";
 import type { WriteIdHash } from "../../core/version/write-identity.ts";
 import { replicate, writeFailure, type WritePlan } from "./replicate.ts";
 import { Round, type RoundModules } from "./round.ts";
-import { queryQuorumSize } from "../../core/buckets/query-quorum-size.ts";
-import type { QuorumSize } from "../../core/quorum/tally.ts";
 import { sleep } from "../../ports/clock.ts";
 import { quorumFailure } from "./replica-selector.ts";
 
@@ -83,17 +82,6 @@ export async function raiseBarrier(
   await replicate(asRetry, order, { record, timestamp, purpose: "repair" }, modules);
 }
 
-/**
- * Enough replicas to overlap the query quorum of any attempt. That is never more than W, so those that have just stored
- * the write suffice.
- */
-export function witnessSizeOf({ extra, r, w }: WritePlan, replicas: readonly NodeId[]): QuorumSize {
-  // If a query needs L of n replicas, any n − L + 1 overlap it. While the partition moves, it has `extra` replicas
-  // beyond n, and every quorum grows by as many.
-  const n = replicas.length - extra;
-  return { replicas, needed: n - queryQuorumSize({ n, r, w }) + 1 + extra };
-}
-
 /** Asks all replicas about other attempts, and repeats that until enough of them have stored the write. */
 async function queryWitnesses(
   plan: WritePlan,
@@ -102,7 +90,7 @@ async function queryWitnesses(
   modules: RoundModules,
 ): Promise<WitnessQuorum> {
   const { key, deadline, identity } = plan;
-  const size = witnessSizeOf(plan, order);
+  const size = { replicas: order, needed: barrierNeeded(sizesOf(plan)) };
   // The tag tells this attempt from the others. Replicas note a query's timestamp, so this one sends none.
   const query = { key, idHash: identity.idHash, attempt: { tag, timestamp: NO_TIMESTAMP } };
   for (let tries = 0; ; tries++) {

@@ -1,9 +1,8 @@
+import { hasOverlap, querySizeOf, sizesOf } from "../../core/buckets/quorum-sizes.ts";
 import type { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { TimestampQueryResponse } from "../../core/messages/response.ts";
-import { queryQuorumMin, queryQuorumSize } from "../../core/buckets/query-quorum-size.ts";
 import { QueryQuorum } from "../../core/quorum/query-quorum.ts";
-import type { QuorumSize } from "../../core/quorum/tally.ts";
 import { writeFailure, type WritePlan } from "./replicate.ts";
 import { Round, type RoundModules } from "./round.ts";
 import { earliestAttemptOf, type QueryingAttempt } from "../../core/attempts/attempt.ts";
@@ -31,7 +30,7 @@ export async function queryTimestamp(
   modules: RoundModules,
 ): Promise<QueryQuorum> {
   const { key, deadline, identity } = plan;
-  const size = querySizeOf(plan, order);
+  const size = querySizeOf(sizesOf(plan), order);
   const { needed } = size;
   const quorum = new QueryQuorum(size);
   const query = { key, idHash: identity.idHash, attempt };
@@ -98,7 +97,7 @@ export class SharedQueries {
     attempt: QueryingAttempt | undefined,
   ): Promise<QueryQuorum> {
     const { key, deadline, identity, preferenceList } = plan;
-    const size = querySizeOf(plan, order);
+    const size = querySizeOf(sizesOf(plan), order);
     const quorum = new QueryQuorum(size);
     const { needed } = size;
     const result = await this.#rounds[attempt === undefined ? "plain" : "announced"].run({
@@ -145,11 +144,6 @@ export function announcedAttempt(
   return { tag: (crc32OfText(replicas.self) ^ localClock) >>> 0, timestamp };
 }
 
-/** Whether R + W > N. While a partition moves, its preference list has `extra` replicas beyond N. */
-export function hasOverlap({ extra, preferenceList, r, w }: WritePlan): boolean {
-  return r + w > preferenceList.length - extra;
-}
-
 /**
  * Turns "write id not found" into a refusal if the replica's memory of write ids is too short to prove it. For a first
  * attempt, it must reach back to `plan.sentAfter`, and for a retry 60 s further (`earliestAttemptOf`). If n2 remembers
@@ -168,18 +162,6 @@ export function refuseIfInconclusive(
   return report.knownMs >= now - earliestAttemptOf(plan)
     ? response
     : { kind: "refused", reason: "short-history" };
-}
-
-/**
- * The size of the query quorum, including the extra replicas of a moving partition. `least` is what the query settles
- * for if replicas fail or are slow; it is below `needed` only if R + W ≤ N.
- */
-export function querySizeOf(
-  { extra, r, w }: Pick<WritePlan, "extra" | "r" | "w">,
-  replicas: readonly NodeId[],
-): QuorumSize & { readonly least: number } {
-  const size = { n: replicas.length - extra, r, w };
-  return { replicas, needed: queryQuorumSize(size) + extra, least: queryQuorumMin(size) + extra };
 }
 
 /** The error of a timestamp query phase that did not meet its quorum. */

@@ -1,5 +1,6 @@
 import { assert } from "../../core/assert.ts";
 import type { Mode, ReadRepair } from "../../core/buckets/bucket.ts";
+import { readsNeeded, withoutExtra } from "../../core/buckets/quorum-sizes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
@@ -67,8 +68,7 @@ export async function read(plan: ReadPlan, modules: QuorumReadModules): Promise<
     action = quorum.finalAction();
   }
   const { clock } = quorum;
-  // While a partition moves, it has `extra` replicas beyond N. Quorums include them, but the result's counts do not.
-  const acked = quorum.acked - plan.extra;
+  const acked = withoutExtra(quorum.acked, plan);
   let holders = acked;
   assert(action.kind !== "fetch", "a quorum of records leaves none to fetch");
   if (action.kind === "write-back") {
@@ -76,7 +76,7 @@ export async function read(plan: ReadPlan, modules: QuorumReadModules): Promise<
     if (plan.readRepair === "background" && backgroundRepairs !== undefined) {
       backgroundRepairs.start(plan, action, modules);
       // The read does not wait for this repair, so only replicas that already had the result count.
-      holders = Math.max(1, action.holders.size) - plan.extra;
+      holders = withoutExtra(Math.max(1, action.holders.size), plan);
     } else holders = await writeBack(plan, action, modules);
   }
   return { record: action.record, needed: plan.r, acked, holders, clock };
@@ -88,7 +88,7 @@ async function requestDigests(
   modules: QuorumReadModules,
 ): Promise<ReadQuorum> {
   const { key, deadline } = plan;
-  const r = plan.r + plan.extra;
+  const r = readsNeeded(plan);
   // The quorum applies the second watermark to `siblings` records, and the first to the others.
   const quorum = new ReadQuorum(
     key,
@@ -129,7 +129,7 @@ async function fetchRecords(
   modules: QuorumReadModules,
 ): Promise<ReadQuorum> {
   const { key, deadline } = plan;
-  const r = plan.r + plan.extra;
+  const r = readsNeeded(plan);
   const { from, order } = at;
   const quorum = new ReadQuorum(
     key,
@@ -165,7 +165,7 @@ export function checkEnd(
   },
 ): void {
   if (end === "met") return;
-  throw readFailure(end, { needed: at.plan.r + at.plan.extra, acked: at.quorum.acked }, at.round);
+  throw readFailure(end, { needed: readsNeeded(at.plan), acked: at.quorum.acked }, at.round);
 }
 
 /** The error of a read that did not meet its quorum. */

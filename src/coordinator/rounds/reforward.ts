@@ -1,4 +1,5 @@
 import { assert } from "../../core/assert.ts";
+import { acceptorsNeeded } from "../../core/buckets/quorum-sizes.ts";
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
@@ -152,7 +153,7 @@ class Reforward {
     if (this.#hasResponded || this.#copy !== "unsent") return;
     if (isTooLateToFailOver(plan, sentAt, clock.now())) return;
     const others = plan.preferenceList.filter((node) => node !== proposer);
-    if (others.filter(isUsable).length < plan.w + plan.extra) return;
+    if (others.filter(isUsable).length < acceptorsNeeded(plan)) return;
     this.#copy = "pending";
     telemetry.metrics.spareRequests.with(labelOf("forward")).add();
     this.#sendCopy(proposingOrder(replicas, others));

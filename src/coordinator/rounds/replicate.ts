@@ -1,3 +1,4 @@
+import { withoutExtra, writesNeeded } from "../../core/buckets/quorum-sizes.ts";
 import {
   responseAt,
   type GroupResponse,
@@ -65,7 +66,6 @@ export interface WritePlan {
   readonly isRetry?: boolean | undefined;
   readonly durability: Durability;
   readonly preferenceList: readonly NodeId[];
-  /** Replicas beyond N while the partition moves. Every quorum grows by as many. */
   readonly extra: number;
   readonly r: number;
   readonly w: number;
@@ -145,7 +145,7 @@ export function sharedWritePhase(
 }
 
 /**
- * Sends the record to all replicas in `order`, and waits for W + `extra` acknowledgements at the plan's durability.
+ * Sends the record to all replicas in `order`, and waits for W acknowledgements at the plan's durability.
  *
  * @returns the number of acknowledgements, not counting the extra replicas of a moving partition
  * @throws KvError `write-unavailable` or `no-space` if provably nothing was applied, otherwise `write-unknown`
@@ -156,9 +156,9 @@ export async function replicate(
   replicated: Replicated,
   modules: RoundModules,
 ): Promise<number> {
-  const { key, deadline, preferenceList, extra } = plan;
+  const { key, deadline, preferenceList } = plan;
   const { record, timestamp, watchLocalWrite, shared } = replicated;
-  const quorum = new WriteQuorum({ replicas: order, needed: plan.w + extra });
+  const quorum = new WriteQuorum({ replicas: order, needed: writesNeeded(plan) });
   const sharedResult = shared?.[plan.durability].run({
     preferenceList,
     first: order.length,
@@ -175,7 +175,7 @@ export async function replicate(
     const round = writeRound(plan, { order, quorum, replicated }, modules);
     result = { end: await round.run(), failed: round.requests };
   }
-  if (result.end === "met") return quorum.acked - extra;
+  if (result.end === "met") return withoutExtra(quorum.acked, plan);
   throw replicationFailure(plan, { ...result, quorum, timestamp });
 }
 
@@ -242,7 +242,7 @@ export function replicationFailure(
   }: KeyResult & { readonly quorum: WriteQuorum; readonly timestamp: HlcTimestamp },
 ): KvError {
   const { acked, isOutOfSpace } = quorum;
-  const needed = plan.w + plan.extra;
+  const needed = writesNeeded(plan);
   const detail = quorumFailure(end, { acked, needed, did: "acknowledged the write" }, failed);
   return writeFailure(plan, {
     outcome: quorum.failedOutcome(),
@@ -269,8 +269,8 @@ export function connectionFailure(
   plan: Pick<WritePlan, "extra" | "preferenceList" | "w">,
   { replicas }: Pick<RoundModules, "replicas">,
 ): WriteFailureFacts | undefined {
-  const { extra, preferenceList } = plan;
-  const w = plan.w + extra;
+  const { preferenceList } = plan;
+  const w = writesNeeded(plan);
   const absent = preferenceList.filter((node) => !replicas.isConnected(node));
   const connected = preferenceList.length - absent.length;
   if (connected >= w) return undefined;

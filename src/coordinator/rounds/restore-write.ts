@@ -6,6 +6,7 @@
 // write in flight, which a read does not see yet. Only these do, and client writes exceed them too: the write fence, a
 // mirror's floor, and a version from before the start.
 
+import { withoutExtra } from "../../core/buckets/quorum-sizes.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { ActorId } from "../../core/ids.ts";
@@ -64,7 +65,7 @@ export async function writeRestored(
     return confirmKnown(plan, order, { witnesses, attempt: undefined }, modules);
   let base: number = restoreBase(start, modules);
   if (query.newest > base) {
-    const r = query.acked - plan.extra;
+    const r = withoutExtra(query.acked, plan);
     base = Math.max(base, await replaceableTimestamp(start, { ...plan, r }, modules));
   }
   checkConnected(plan, modules);

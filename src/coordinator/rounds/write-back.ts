@@ -1,6 +1,7 @@
+import { holdersNeeded, sizesOf, withoutExtra } from "../../core/buckets/quorum-sizes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { writeBackQuorumSize, type ReadAction } from "../../core/quorum/read-quorum.ts";
+import type { ReadAction } from "../../core/quorum/read-quorum.ts";
 import { WriteQuorum } from "../../core/quorum/write-quorum.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
@@ -11,7 +12,6 @@ import { Round, type RoundModules } from "./round.ts";
 export interface WriteBackPlan {
   readonly key: RecordKey;
   readonly preferenceList: readonly NodeId[];
-  /** Replicas beyond N while a rebalance moves the partition. With 1, a quorum of 2 out of 3 becomes 3 out of 4. */
   readonly extra: number;
   readonly r: number;
   readonly w: number;
@@ -35,10 +35,10 @@ export async function writeBack(
   { record, holders, stale }: WriteBack,
   modules: RoundModules,
 ): Promise<number> {
-  const { key, deadline, extra, preferenceList, r, w } = plan;
+  const { key, deadline, preferenceList } = plan;
   const { metrics } = modules.telemetry;
   if (modules.buggify("pause-before-write-back")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
-  const needed = writeBackQuorumSize({ n: preferenceList.length - extra, r, w }) + extra;
+  const needed = holdersNeeded(sizesOf(plan));
   const quorum = new WriteQuorum({ replicas: preferenceList, needed });
   for (const node of holders) quorum.add(node, { kind: "ok", value: "applied" });
   const behind = preferenceList.filter((node) => !holders.has(node));
@@ -62,7 +62,7 @@ export async function writeBack(
   );
   const end = await round.run();
   metrics.readRepairs.with(end).add();
-  if (end === "met") return quorum.acked - extra;
+  if (end === "met") return withoutExtra(quorum.acked, plan);
   throw new KvError(
     "read-unconfirmed",
     `${quorum.acked} of ${needed} required replicas store the version that was read${round.failures}`,

@@ -1,3 +1,4 @@
+import { withExtra, withoutExtra } from "../../core/buckets/quorum-sizes.ts";
 import { ReadQuorum } from "../../core/quorum/read-quorum.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
@@ -44,18 +45,16 @@ export function readFrom(
   modules: ProtocolModules,
   contextOf?: ContextOf,
 ): ReadResult | undefined {
-  const { key, preferenceList: replicas, extra } = target;
+  const { key, preferenceList: replicas } = target;
   const quorum = new ReadQuorum(
     key,
-    { replicas, needed: r + extra },
+    { replicas, needed: withExtra(r, target) },
     modules.clusterWatermark(key, target.properties.mode),
   );
   for (const { node, response } of replies) quorum.add(node, response);
   const action = quorum.verdict() === "met" ? quorum.finalAction() : undefined;
   if (action?.kind !== "respond") return undefined;
-  // `extra` counts the replicas beyond N while a rebalance moves the partition. The quorum includes them, but the
-  // counts reported to the client do not.
-  const acked = quorum.acked - extra;
+  const acked = withoutExtra(quorum.acked, target);
   const found = { record: action.record, needed: r, acked, holders: acked, clock: quorum.clock };
   return resultOf(found, { target, session: undefined, contextOf }, modules);
 }

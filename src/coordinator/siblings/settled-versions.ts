@@ -1,4 +1,4 @@
-import { queryQuorumSize } from "../../core/buckets/query-quorum-size.ts";
+import { hasOverlap, nOf, queryQuorumSize, sizesOf } from "../../core/buckets/quorum-sizes.ts";
 import {
   filterContext,
   NOTHING_SEEN,
@@ -11,7 +11,6 @@ import type { QueryQuorum } from "../../core/quorum/query-quorum.ts";
 import type { SiblingsRecord } from "../../core/version/siblings/siblings-record.ts";
 import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
 import type { WriteModules } from "../rounds/assign-timestamp.ts";
-import { hasOverlap } from "../rounds/query-timestamp.ts";
 import { read as quorumRead } from "../rounds/quorum-read.ts";
 
 /** A key counts as busy if its writes are less than a second apart. */
@@ -70,7 +69,7 @@ export class SettledVersions {
     const isBusy = before !== undefined && record.timestamp - before.timestamp <= BUSY_GAP;
     if (!isBusy && !wasRepaired) return;
     // With R + W > N, a timestamp query asks at least a majority. So it finds the record if W is a majority too.
-    if (2 * plan.w <= replicaCount(plan)) return;
+    if (2 * plan.w <= nOf(plan)) return;
     if (this.#acknowledged.size >= KEYS_MAX) this.#acknowledged.clear();
     this.#acknowledged.set(plan.keyId, record.context);
   }
@@ -96,9 +95,9 @@ export async function settle(
   watermark: HlcTimestamp,
   modules: WriteModules,
 ): Promise<CausalContext> {
-  const n = replicaCount(plan);
+  const n = nOf(plan);
   // Read as many replicas as the timestamp query does, so that a blind write finds every acknowledged version.
-  const r = queryQuorumSize({ n, r: plan.r, w: plan.w });
+  const r = queryQuorumSize(sizesOf(plan));
   const found = await readAndRepair(
     { ...plan, r },
     "could not read the versions that it replaces",
@@ -139,9 +138,4 @@ async function readAndRepair(
     if (!(error instanceof KvError)) throw error;
     throw notSequenced(plan, `${failure} (${error.message})`);
   }
-}
-
-/** N. `extra` counts the replicas beyond N while a rebalance moves the partition. */
-function replicaCount({ preferenceList, extra }: SequencerPlan): number {
-  return preferenceList.length - extra;
 }

@@ -1,3 +1,4 @@
+import { acceptorsNeeded } from "../../core/buckets/quorum-sizes.ts";
 import type { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
 import { VoteQuorum } from "../../core/quorum/vote-quorum.ts";
@@ -302,9 +303,8 @@ export class Proposal {
 
   /** @returns the quorum; undefined if preempted */
   async #vote(request: VoteRequest): Promise<VoteQuorum | undefined> {
-    const { deadline, extra, preferenceList } = this.#plan;
-    // W is a majority of N. `extra` counts the replicas beyond N while a rebalance moves the partition.
-    const w = this.#plan.w + extra;
+    const { deadline, preferenceList } = this.#plan;
+    const w = acceptorsNeeded(this.#plan);
     const quorum = new VoteQuorum({ replicas: preferenceList, needed: w });
     const bytes = request.kind === "accept" ? request.record.bytes.length : 0;
     // `first` is how many replicas are contacted at the start: all of them.

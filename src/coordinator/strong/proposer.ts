@@ -1,3 +1,4 @@
+import { withoutExtra } from "../../core/buckets/quorum-sizes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import { NO_BALLOT } from "../../core/version/strong/ballot.ts";
@@ -87,8 +88,7 @@ export class Proposer {
         const decided = prepared && (await proposal.decide(prepared));
         if (decided !== undefined) {
           this.#prePromised.keep(plan, decided);
-          // While the partition moves, it has `extra` replicas beyond N. The count that clients see excludes them.
-          return batch.responses(decided.record, decided.votes.acked - plan.extra);
+          return batch.responses(decided.record, withoutExtra(decided.votes.acked, plan));
         }
         prepared = undefined;
         const pauseMs = Math.min(PAUSE_MS * 2 ** retries, PAUSE_MS_MAX);

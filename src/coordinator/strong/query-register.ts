@@ -1,3 +1,4 @@
+import { acceptorsNeeded } from "../../core/buckets/quorum-sizes.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { DigestResponse, ReadResponse } from "../../core/messages/response.ts";
@@ -9,7 +10,6 @@ import { queryOrder, Round, type RoundEnd, type RoundModules } from "../rounds/r
 export interface RegisterPlan {
   readonly key: RecordKey;
   readonly preferenceList: readonly NodeId[];
-  /** Replicas beyond N while the partition moves. Every quorum grows by as many. */
   readonly extra: number;
   /** Replicas that must agree, at least a majority. */
   readonly w: number;
@@ -29,7 +29,7 @@ export async function queryRegister(
   modules: RoundModules,
 ): Promise<RegisterQuery> {
   const { key, deadline } = plan;
-  const needed = plan.w + plan.extra;
+  const needed = acceptorsNeeded(plan);
   const replicas = queryOrder(modules.replicas, plan.preferenceList);
   const quorum = new RegisterQuorum({ replicas, needed });
   let sent = 0;

@@ -1,3 +1,4 @@
+import { acceptorsNeeded, withoutExtra } from "../../core/buckets/quorum-sizes.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import { RegisterQuorum } from "../../core/quorum/register-quorum.ts";
@@ -35,8 +36,6 @@ export async function read(
   // A strong read needs no session, but a client that sent a session token gets one back.
   const session = KeySession.of(request, target, modules);
   const { key, preferenceList, extra, replicas } = target;
-  // Reads use W too, which is a majority here. `extra` counts the replicas beyond N while the partition moves. Each
-  // raises the quorum by one, but is left out of the counts in the result.
   const plan = { key, preferenceList, extra, w: replicas.w, deadline };
   let found = await readRegister(plan, target, modules);
   const intent = asRegister(found.record)?.intents.find(locksKey);
@@ -67,14 +66,14 @@ export function readFrom(
   replies: readonly ReadReply[],
   { timestamps }: ProtocolModules,
 ): ReadResult | undefined {
-  const { preferenceList, extra, replicas } = target;
-  const quorum = new RegisterQuorum({ replicas: preferenceList, needed: replicas.w + extra });
+  const { preferenceList, replicas } = target;
+  const quorum = new RegisterQuorum({ replicas: preferenceList, needed: acceptorsNeeded(replicas) });
   for (const { node, response } of replies) quorum.add(node, quorum.classify(response));
   if (quorum.verdict() !== "met" || needsProposal(quorum, target, timestamps)) return undefined;
   const { record, acked } = quorum.decided;
   if (asRegister(record)?.intents.some(mayHideWrite) === true) return undefined;
   return resultOf(
-    { record, needed: replicas.w, acked: acked - extra },
+    { record, needed: replicas.w, acked: withoutExtra(acked, target) },
     target,
     undefined,
     timestamps,
@@ -110,7 +109,7 @@ async function readRegister(
   for (let queries = 1; queries <= QUERIES_MAX; queries++) {
     const { quorum, end, failures } = await queryRegister(plan, modules);
     const { responded } = quorum;
-    const needed = plan.w + plan.extra;
+    const needed = acceptorsNeeded(plan);
     if (end === "deadline" || responded < needed) {
       throw new KvError(
         end === "deadline" ? "read-timeout" : "read-unavailable",
@@ -122,7 +121,7 @@ async function readRegister(
     if (end !== "met") continue;
     if (needsProposal(quorum, target, modules.timestamps)) break;
     const { record, acked } = quorum.decided;
-    return { record, needed: plan.w, acked: acked - plan.extra };
+    return { record, needed: plan.w, acked: withoutExtra(acked, plan) };
   }
   return confirmRegister(plan, modules);
 }

@@ -3,6 +3,7 @@ import {
   earliestAttemptOf,
   type HistoryReport,
 } from "../../core/attempts/attempt.ts";
+import { acceptorsNeeded } from "../../core/buckets/quorum-sizes.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import {
   isFull,
@@ -85,9 +86,9 @@ export function reportedHistory(
     // An abandoned write can also be older than the list, and then looks like an evicted one.
     if (evicted.length > 0 || mayPredatePromotion(plan, clock)) return { kind: "in-doubt" };
     const neededMs = lookBackMs(plan, clock);
-    // A report is conclusive if it reaches back far enough. `w + extra` is the quorum, which grows in a rebalance.
+    // A report is conclusive if it reaches back far enough.
     const conclusive = reports.filter(({ knownMs }) => knownMs >= neededMs);
-    return conclusive.length >= plan.w + plan.extra ? ABSENT : { kind: "forgotten" };
+    return conclusive.length >= acceptorsNeeded(plan) ? ABSENT : { kind: "forgotten" };
   };
 }
 

@@ -57,12 +57,3 @@ export const SIBLINGS_MAX = 32;
 export function majority(n: number): number {
   return Math.floor(n / 2) + 1;
 }
-
-/**
- * How many of a replica's N − 1 peers together have everything that the replica acknowledged. A write acknowledged by W
- * replicas, including this one, is on W − 1 of the others, so any N − W + 1 of them include one that has it. With W =
- * 1, all of the others may be missing it.
- */
-export function recoveryQuorum({ n, w }: Pick<BucketProperties, "n" | "w">): number {
-  return n - w + 1;
-}

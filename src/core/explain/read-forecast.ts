@@ -1,9 +1,10 @@
 import { assert } from "../assert.ts";
 import type { ReadRepair } from "../buckets/bucket.ts";
+import { writeBackQuorumSize } from "../buckets/quorum-sizes.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
 import type { ReadResponse } from "../messages/response.ts";
-import { ReadQuorum, writeBackQuorumSize } from "../quorum/read-quorum.ts";
+import { ReadQuorum } from "../quorum/read-quorum.ts";
 import type { RecordKey } from "../record-key.ts";
 import { dotOf, dotText, type Dot } from "../version/dot.ts";
 import type { KvRecord } from "../version/record.ts";

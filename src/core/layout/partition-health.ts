@@ -1,4 +1,5 @@
 import { majority } from "../buckets/bucket.ts";
+import { withExtra } from "../buckets/quorum-sizes.ts";
 import type { NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 
@@ -22,11 +23,11 @@ export function partitionHealth(
   ]);
   for (let partition = 0; partition < layout.partitionCount; partition++) {
     const healths = distinctBuckets.map((bucket): PartitionHealth => {
-      const { list, n } = layout.replicaSet(partition, bucket);
+      const replicas = layout.replicaSet(partition, bucket);
+      const { list, n } = replicas;
       const available = list.filter((node) => isAvailable(node, partition)).length;
       if (available === list.length) return "ok";
-      // While the partition moves, it has more than N replicas, and a majority grows by the surplus.
-      return available >= majority(n) + list.length - n ? "degraded" : "no-quorum";
+      return available >= withExtra(majority(n), replicas) ? "degraded" : "no-quorum";
     });
     const worst = (["no-quorum", "degraded"] as const).find((one) => healths.includes(one)) ?? "ok";
     counts.set(worst, (counts.get(worst) ?? 0) + 1);

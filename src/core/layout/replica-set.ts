@@ -1,6 +1,6 @@
 import type { BucketProperties } from "../buckets/bucket.ts";
+import { queryQuorumMin } from "../buckets/quorum-sizes.ts";
 import type { NodeId } from "../ids.ts";
-import { queryQuorumMin } from "../buckets/query-quorum-size.ts";
 import type { QuorumTransition } from "../buckets/quorum-transition.ts";
 
 /** N, R and W. */

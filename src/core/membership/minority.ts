@@ -1,5 +1,5 @@
 import type { BucketProperties } from "../buckets/bucket.ts";
-import { queryQuorumMin } from "../buckets/query-quorum-size.ts";
+import { queryQuorumMin } from "../buckets/quorum-sizes.ts";
 import { quorumsInUse } from "../buckets/quorum-transition.ts";
 
 /**

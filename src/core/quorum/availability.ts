@@ -1,4 +1,4 @@
-import { queryQuorumMin } from "../buckets/query-quorum-size.ts";
+import { queryQuorumMin, withExtra } from "../buckets/quorum-sizes.ts";
 import { dependsOnConfig, type ReplicaSet } from "../layout/replica-set.ts";
 
 // Predicts from the state of the members whether a read or a write could meet its quorum, for health reports and the
@@ -65,19 +65,14 @@ export function unwritable({ absent, mode }: Conditions): readonly ReadonlySet<s
 function shortage(
   kind: "read" | "write" | "query",
   size: number,
-  { extra, list }: ReplicaSet,
+  replicas: ReplicaSet,
   excluded: readonly ReadonlySet<string>[],
 ): Obstacle | undefined {
-  // While a partition moves it has more than N replicas, and each quorum is larger by the same number.
-  const needed = size + extra;
-  const available = list.filter((id) => !excluded.some((ids) => ids.has(id))).length;
+  const needed = withExtra(size, replicas);
+  const available = replicas.list.filter((id) => !excluded.some((ids) => ids.has(id))).length;
   return available < needed ? { kind, needed, available } : undefined;
 }
 
-/**
- * A quorum that relies on intersecting others needs the configuration lease: a majority's recent confirmation that the
- * coordinator's cluster configuration is current. A smaller quorum is served without it.
- */
 function leaseObstacle(
   size: number,
   replicas: ReplicaSet,

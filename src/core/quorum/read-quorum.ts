@@ -23,18 +23,6 @@ export type ReadAction =
       readonly stale: readonly NodeId[];
     };
 
-/**
- * How many replicas must have a version before a read may return it. It is the maximum of:
- * - W, so that the version is as durable as an acknowledged write;
- * - N − R + 1, to intersect every later read with the same R;
- * - R, which is how many have it if all responses agree. A later read of more than N − R replicas relies on that.
- *
- * This is the write-back of Attiya, Bar-Noy and Dolev (JACM 1995), skipped when all R responses agree.
- */
-export function writeBackQuorumSize({ n, r, w }: { n: number; r: number; w: number }): number {
-  return Math.max(w, n - r + 1, r);
-}
-
 /** One replica's response. These are kept in an array, because searching a handful is faster than building a Map. */
 interface ReplicaDigest {
   readonly node: NodeId;

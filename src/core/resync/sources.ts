@@ -1,4 +1,4 @@
-import { recoveryQuorum } from "../buckets/bucket.ts";
+import { recoveryQuorum } from "../buckets/quorum-sizes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";

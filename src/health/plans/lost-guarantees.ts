@@ -1,5 +1,5 @@
 import type { Plan } from "../../client/calls/plan-calls.ts";
-import { queryQuorumMin } from "../../core/buckets/query-quorum-size.ts";
+import { queryQuorumMin } from "../../core/buckets/quorum-sizes.ts";
 
 /** The properties of a bucket on which its guarantees depend. */
 interface Guarantees {

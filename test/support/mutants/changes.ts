@@ -19,9 +19,9 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
   },
   "feed-quorum-too-small": {
     breaks: "subscribers receive changes from one member too few",
-    file: "src/core/changes/coverage",
-    find: "return Math.max(r, n - storedW + 1) + extra;",
-    replace: "return Math.max(r, n - w + 1) + extra - 1;",
+    file: "src/core/buckets/quorum-sizes",
+    find: "return Math.max(r, n - storedW + 1);",
+    replace: "return Math.max(r, n - w + 1) - 1;",
   },
   "copies-not-logged": {
     breaks:

@@ -94,7 +94,7 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     breaks: "a corrupt record is replaced by that of a single other replica, even if it is older",
     checkers: ["durability", "regular", "monotonic-reads", "write-order"],
     file: "src/node/maintenance/repair/repair-read",
-    find: "const needed = Math.min(recoveryQuorum({ n, w }), n - 1) + extra;",
+    find: "const needed = peersNeeded(set);",
     replace: "const needed = 1;",
   },
   "quarantined-record-served": {

@@ -1,4 +1,4 @@
-import { recoveryQuorum } from "../../../core/buckets/bucket.ts";
+import { peersNeeded } from "../../../core/buckets/quorum-sizes.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import { Tally } from "../../../core/quorum/tally.ts";
@@ -44,11 +44,9 @@ export function readFromOthers(query: RepairReadRequest): Promise<RepairRead | u
   const properties = clusterConfig.buckets.get(bucket);
   if (properties === undefined) return Promise.resolve(undefined);
   const set = clusterConfig.layout.replicaSet(partitionOfRecordKey(key), properties);
-  const { list, n, extra, storedW: w = set.w } = set;
+  const { list, n } = set;
   const others: readonly NodeId[] = list.filter((node) => node !== replicas.self);
-  // During a rebalance the list is longer than N. Each extra replica requires one more response, so that the responses
-  // include as many of the previous replicas as before.
-  const needed = Math.min(recoveryQuorum({ n, w }), n - 1) + extra;
+  const needed = peersNeeded(set);
   if (n === 1 || others.length < needed) return Promise.resolve(undefined);
   const tally = new Tally({ replicas: others, needed });
   let merged: KvRecord | undefined;

@@ -5,8 +5,8 @@ import {
   DEFAULT_BUCKET as name,
   type BucketProperties,
 } from "../../../../src/core/buckets/bucket.ts";
+import { logsNeeded } from "../../../../src/core/buckets/quorum-sizes.ts";
 import { quorumsInUse } from "../../../../src/core/buckets/quorum-transition.ts";
-import { logsNeeded } from "../../../../src/core/changes/coverage.ts";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
 import {
   firstClusterConfig,

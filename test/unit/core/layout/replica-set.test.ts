@@ -4,13 +4,12 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { newBucket } from "../../../../src/core/buckets/bucket-properties.ts";
+import { queryQuorumMin, queryQuorumSize, writeBackQuorumSize } from "../../../../src/core/buckets/quorum-sizes.ts";
 import { parseBucketName, parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
 import type { Member } from "../../../../src/core/layout/member.ts";
 import type { Bucket, ReplicaSizes } from "../../../../src/core/layout/replica-set.ts";
 import { sizesAfter } from "../../../../src/core/layout/quorum-resize.ts";
-import { queryQuorumMin, queryQuorumSize } from "../../../../src/core/buckets/query-quorum-size.ts";
-import { writeBackQuorumSize } from "../../../../src/core/quorum/read-quorum.ts";
 
 const NAME = parseBucketName("b");
 const PARTITIONS = [0, 1, 2, 3, 4, 5, 6, 7];

@@ -2,8 +2,7 @@
 // returns. R' and W' are the quorum sizes of another request.
 
 import { describe, expect, test } from "vitest";
-import { queryQuorumMin, queryQuorumSize } from "../../../../src/core/buckets/query-quorum-size.ts";
-import { writeBackQuorumSize } from "../../../../src/core/quorum/read-quorum.ts";
+import { queryQuorumMin, queryQuorumSize, writeBackQuorumSize } from "../../../../src/core/buckets/quorum-sizes.ts";
 
 const N_MAX = 7;
 

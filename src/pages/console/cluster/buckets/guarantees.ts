@@ -1,6 +1,6 @@
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { majority, VALUE_BYTES_MAX } from "../../../../core/buckets/bucket.ts";
-import { queryQuorumMin } from "../../../../core/buckets/query-quorum-size.ts";
+import { queryQuorumMin } from "../../../../core/buckets/quorum-sizes.ts";
 
 export type GuaranteeInputs = Omit<Bucket, "name">;
 
