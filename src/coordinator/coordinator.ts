@@ -32,14 +32,9 @@ import type {
 } from "../ports/operations.ts";
 import type { Instant } from "../ports/clock.ts";
 import type { Rng } from "../ports/rng.ts";
-import {
-  Admission,
-  type AdmissionModules,
-  type AdmissionOptions,
-  type AdmissionRequest,
-  checkLease,
-} from "./admission/admission.ts";
+import { Admission, type AdmissionModules, type AdmissionOptions } from "./admission/admission.ts";
 import { awaitClientClose, checkNotAbandoned } from "./admission/abandoned-writes.ts";
+import type { AdmissionRequest } from "./admission/config-guard.ts";
 import { LeadingSlashLog } from "./admission/leading-slash-log.ts";
 import { Quotas, type QuotasModules } from "./admission/quotas.ts";
 import { WriteBudget, type BudgetReservation } from "./admission/write-budget.ts";
@@ -241,8 +236,7 @@ export class Coordinator implements Operations {
     const closeWait = op === "read" ? undefined : awaitClientClose(request, reusedNames);
     if (closeWait !== undefined) await closeWait;
 
-    // 2. Pick the replicas and the quorum size. Quorums that must overlap need the configuration lease, a majority's
-    // confirmation that this node's configuration is current. The configuration may change during a wait for it.
+    // 2. Pick the replicas and the quorum size. The configuration may change during a wait for its lease.
     let route = routeOf(operation, clusterConfig());
     const leaseWait = route.needsLease
       ? admission.awaitLease(refused, until, operation)
@@ -263,12 +257,15 @@ export class Coordinator implements Operations {
     }
 
     // 4. Count the operation as in flight. An await since step 2 would let a rebalance miss this operation.
-    const admitted = admission.begin({ op, mode, key, request, timeoutMs, begun, refused });
+    const { version, needsLease } = route;
+    const facts = { op, mode, key, request, timeoutMs, begun, refused, version, needsLease };
+    const admitted = admission.begin(facts);
     if (isShared) admitted.deadline.isolatedIn = request.bucket;
     try {
       // 5. Run the rounds against the replicas.
       const result = await this.#runProtocol(operation, route, admitted.deadline);
-      admission.succeed(admitted);
+      const recheck = admission.succeed(admitted);
+      if (recheck !== undefined) await recheck;
       // Only the result of a read has this field, in every mode.
       if ("siblings" in result) measureRead(mode, result, telemetry.metrics);
       return result;
@@ -277,33 +274,21 @@ export class Coordinator implements Operations {
     }
   }
 
-  /**
-   * Runs the protocol of the bucket's mode. Its result counts only if the configuration lease is still valid
-   * afterwards, because the node may have been suspended while the key moved to other replicas.
-   */
   async #runProtocol(
     { op, request }: KeyRead | KeyWrite,
-    { target, quorum, needsLease, version }: Route,
+    { target, quorum }: Route,
     deadline: Deadline,
   ): Promise<ReadResult | WriteResult> {
     const modules = this.#modules;
     const protocol = PROTOCOLS[target.properties.mode];
     const isShared = deadline.isolatedIn !== undefined;
-    let result: ReadResult | WriteResult;
     if (op === "read") {
       const read = { request, target, r: quorum, deadline };
-      result = await (isShared ? this.#sharedReads.read(read) : protocol.read(read, modules));
-    } else {
+      return await (isShared ? this.#sharedReads.read(read) : protocol.read(read, modules));
+    }
       const shared = isShared ? this.#sharedPhases : undefined;
       const write = { request, content: request.content, target, w: quorum, deadline, shared };
-      result = await protocol.write(write, modules);
-    }
-    if (!needsLease) return result;
-    // The replicas have stored a write by now, so it may take effect even if this check fails.
-    const outcome = op === "read" ? "not-applied" : "unknown";
-    const leaseWait = checkLease({ version, outcome, until: deadline.endsAt }, modules);
-    if (leaseWait !== undefined) await leaseWait;
-    return result;
+      return await protocol.write(write, modules);
   }
 
   /** Checks a put before its value is uploaded. It reserves nothing, and `write` repeats the checks. */
@@ -406,7 +391,7 @@ export class Coordinator implements Operations {
   async explain(request: ExplainRequest): Promise<ExplainResult> {
     const target = targetOf(this.#modules.clusterConfig(), request);
     const { properties, key } = target;
-    const about = { op: "explain", mode: properties.mode, key } as const;
+    const about = { op: "explain", mode: properties.mode, key, needsLease: false } as const;
     const { timeoutMs } = request;
     const begun = this.#modules.clock.now();
     const facts = { ...about, request, timeoutMs, begun, refused: "not-applied" } as const;

@@ -1,19 +1,19 @@
+import { assert } from "../../core/assert.ts";
 import type { Mode } from "../../core/buckets/bucket.ts";
 import { KvError, type Outcome } from "../../core/errors.ts";
 import type { BucketName } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { ClusterModules } from "../../ports/base-modules.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Traced } from "../../ports/operations.ts";
 import { Deadline } from "../rounds/deadline.ts";
+import { type AdmissionRequest, type ConfigWaits, type GuardModules, checkLease } from "./config-guard.ts";
 import { OperationLog, type OperationLogOptions } from "./operation-log.ts";
 import { OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
-import type { RunningOperations, Cohort } from "./running-operations.ts";
+import type { Cohort } from "./running-operations.ts";
 import { TenantShares } from "../../core/limits/tenant-shares.ts";
 import { BatchPacer } from "./batch-pacer.ts";
-import type { OperationLabel } from "../../core/key-operations.ts";
 
 export interface AdmissionOptions extends OperationLogOptions {
   readonly requestTimeoutMs: number;
@@ -21,35 +21,9 @@ export interface AdmissionOptions extends OperationLogOptions {
   readonly operationsMax: number;
 }
 
-export interface AdmissionModules extends ClusterModules {
-  readonly running: RunningOperations;
+export interface AdmissionModules extends ClusterModules, GuardModules {
   /** @throws KvError `clock-unsafe` if clock skew is too large to coordinate requests */
   readonly checkClock: () => void;
-  /**
-   * Waits for a newer cluster configuration that this node knows of but has not received yet. If the bucket is mirrored
-   * to another cluster, it may also wait for a check that the other cluster has not taken over (`SourceCheck`).
-   *
-   * @returns undefined if there is nothing to wait for
-   * @throws KvError `starting-or-draining` with this outcome when it has not arrived by `until`
-   */
-  readonly caughtUp: (
-    outcome: Outcome,
-    until: Instant,
-    request?: AdmissionRequest,
-  ) => Promise<void> | undefined;
-  /**
-   * Waits for the configuration lease: a majority's confirmation that this node's cluster configuration is current.
-   *
-   * @returns undefined if the lease is valid
-   * @throws KvError `starting-or-draining` with this outcome if the lease is not renewed by `until`
-   */
-  readonly awaitLease: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
-}
-
-/** Identifies a request before its bucket has been looked up. */
-export interface AdmissionRequest {
-  readonly op: OperationLabel | "transaction" | "explain" | "list" | "changes";
-  readonly bucket: BucketName;
 }
 
 /** The keys of a batch that run as one operation. Each counts as an operation in the limit and the metrics. */
@@ -66,6 +40,10 @@ interface OperationFacts extends Pick<AdmissionRequest, "op"> {
   /** undefined: the operation concerns many keys. */
   readonly key: RecordKey | undefined;
   readonly keys?: AdmittedKeys;
+  /** The version of the configuration from which it has picked its replicas, if it has done so already. */
+  readonly version?: number;
+  /** Whether its result counts only if the configuration lease is still valid at the end. */
+  readonly needsLease: boolean;
   readonly request: Traced & { readonly bucket: BucketName };
   /** The client's timeout; undefined if it set none. */
   readonly timeoutMs: number | undefined;
@@ -84,7 +62,7 @@ interface AdmittedOperation {
   readonly deadline: Deadline;
   /** How many operations it counted as when it began. */
   readonly weight: number;
-  /** Its entry in {@link RunningOperations}, which makes a rebalance wait for it. */
+  /** Its entry in `RunningOperations`, which makes a rebalance wait for it. */
   readonly cohort: Cohort;
 }
 
@@ -92,17 +70,10 @@ const WRITING: ReadonlySet<AdmissionRequest["op"]> = new Set(["write", "delete",
 
 /**
  * Admission control, which every client operation passes. It limits the operations in flight to `operationsMax`, gives
- * each its deadline, and records how it ended.
- *
- * It also has the guards against a stale cluster configuration. The caller uses them in this order:
- *
- * 1. `caughtUp` waits for a newer configuration that this node has heard of.
- * 2. `awaitLease` rules out one that it has not heard of. Only operations whose quorums must overlap need this.
- * 3. `begin` registers the operation, so that a rebalance waits for it.
- * 4. {@link checkLease}, after the work, detects that the lease of step 2 was lost meanwhile.
- * 5. `succeed` detects a rebalance that has not waited. `run` does only steps 3 and 5.
+ * each its deadline, and records how it ended. {@link begin} and {@link succeed} take steps 3 and 4 of
+ * `config-guard.ts`.
  */
-export class Admission {
+export class Admission implements ConfigWaits {
   /** Slows one user's large batches while other users are active. */
   readonly pacer: BatchPacer;
   readonly #options: AdmissionOptions;
@@ -134,7 +105,7 @@ export class Admission {
   }
 
   /**
-   * Waits for the current cluster configuration; see {@link AdmissionModules.caughtUp}.
+   * Waits for the current cluster configuration; see {@link ConfigWaits.caughtUp}.
    *
    * @param request the request to count in metrics if the wait fails; undefined if it is not an operation on keys
    */
@@ -146,16 +117,16 @@ export class Admission {
     return this.#counted(this.#modules.caughtUp(outcome, until, request), request);
   }
 
-  /** Waits for the configuration lease; see {@link AdmissionModules.awaitLease}. */
+  /** Waits for the configuration lease; see {@link ConfigWaits.awaitLease}. */
   awaitLease(
     outcome: Outcome,
     until: Instant,
-    request: AdmissionRequest,
+    request?: AdmissionRequest,
   ): Promise<void> | undefined {
     const { awaitLease, caughtUp, clusterConfig } = this.#modules;
     // The other site of a mirror may have been promoted while this node had no lease. `caughtUp` waits for that check.
     const wait = awaitLease(outcome, until)?.then(() =>
-      clusterConfig().mirrors?.has(request.bucket) ? caughtUp(outcome, until, request) : undefined,
+      request && clusterConfig().mirrors?.has(request.bucket) ? caughtUp(outcome, until, request) : undefined,
     );
     return this.#counted(wait, request);
   }
@@ -203,7 +174,8 @@ export class Admission {
     const admitted = this.begin(facts);
     try {
       const result = await operation(admitted.deadline);
-      this.succeed(admitted);
+      const leaseWait = this.succeed(admitted);
+      if (leaseWait !== undefined) await leaseWait;
       return result;
     } catch (error) {
       throw this.fail(admitted, error);
@@ -239,14 +211,13 @@ export class Admission {
   /**
    * Admits an operation and starts its deadline. The caller must end it with {@link succeed} or {@link fail}.
    *
-   * The operation must pick its replicas after this call, or in the same synchronous step. Otherwise a rebalance would
-   * not wait for it: see {@link RunningOperations}.
-   *
    * @throws KvError `overloaded`, `clock-unsafe`
    */
   begin(facts: OperationFacts): AdmittedOperation {
-    const { op, mode, keys, request, begun, refused } = facts;
-    const { clock, running, telemetry } = this.#modules;
+    const { op, mode, keys, request, begun, refused, version } = facts;
+    const { clock, clusterConfig, running, telemetry } = this.#modules;
+    const isCurrent = version === undefined || version === clusterConfig().version;
+    assert(isCurrent, "an operation registers under the configuration of its replicas");
     const { metrics } = telemetry;
     const { requestTimeoutMaxMs } = this.#options;
     const timeoutMs = this.timeoutMs(facts.timeoutMs);
@@ -291,15 +262,25 @@ export class Admission {
   }
 
   /**
-   * Ends the operation, unless one rebalance has ended and another begun while it ran on a coordinator-only node. A
-   * rebalance waits for such a node through the members that know it, and the first may have removed all of those.
+   * Ends the operation if it passes the guard's recheck.
    *
-   * @throws KvError `starting-or-draining` in that case; the caller must then call {@link fail}
+   * @returns undefined unless it must wait for the configuration lease
+   * @throws KvError `starting-or-draining`; the caller must then call {@link fail}
    */
-  succeed(admitted: AdmittedOperation): void {
-    const { op, refused } = admitted.facts;
+  succeed(admitted: AdmittedOperation): Promise<void> | undefined {
+    const { facts, cohort, deadline } = admitted;
+    const { op, keys, needsLease, refused } = facts;
     // A write that fails here has already reached its replicas, so its outcome is unknown.
-    this.#modules.running.checkNotOvertaken(admitted.cohort, WRITING.has(op) ? "unknown" : refused);
+    const outcome = WRITING.has(op) ? "unknown" : refused;
+    const hasSuccess = keys === undefined || keys.errors.length !== keys.count;
+    const leaseWait = needsLease && hasSuccess
+      ? checkLease({ version: cohort.version, outcome, until: deadline.endsAt }, this.#modules) : undefined;
+    if (leaseWait === undefined) this.#endUnlessOvertaken(admitted, outcome);
+    return leaseWait?.then(this.#endUnlessOvertaken.bind(this, admitted, outcome));
+  }
+
+  #endUnlessOvertaken(admitted: AdmittedOperation, outcome: Outcome): void {
+    this.#modules.running.checkNotOvertaken(admitted.cohort, outcome);
     this.#end(admitted, undefined);
   }
 
@@ -348,38 +329,4 @@ export class Admission {
 function resultOf(failure: unknown): string {
   if (failure === undefined) return "ok";
   return failure instanceof KvError ? failure.code : "internal";
-}
-
-interface LeaseCheck {
-  /** The version of the cluster configuration with which the operation started. */
-  readonly version: number;
-  readonly outcome: Outcome;
-  readonly until: Instant;
-}
-
-/**
- * Checks at the end of an operation that this node still has its configuration lease, because the machine may have been
- * suspended in between.
- *
- * For example, n1 picks the replicas of a write and is suspended. Its lease expires, and the other members change the
- * configuration twice without it, which moves the key. When n1 resumes, a quorum of the old replicas need not overlap
- * the quorums of later reads. So an operation that has lost the lease waits for a new one, and fails if the
- * configuration has advanced by more than one version. Nodes with a lease may differ by one version anyway.
- *
- * @returns undefined if the lease is valid
- * @throws KvError `starting-or-draining`
- */
-export function checkLease(
-  { version, outcome, until }: LeaseCheck,
-  {
-    clusterConfig,
-    awaitLease,
-  }: Pick<AdmissionModules, "awaitLease"> & { readonly clusterConfig: () => ClusterConfig },
-): Promise<void> | undefined {
-  return awaitLease(outcome, until)?.then(() => {
-    if (clusterConfig().version <= version + 1) return;
-    const detail =
-      "this node was paused during the request while the cluster configuration changed; retry";
-    throw new KvError("starting-or-draining", detail, { reason: "paused", outcome });
-  });
 }

@@ -6,13 +6,9 @@ import type { BatchItem, BatchResult, Operations, ReadResult } from "../../ports
 import type { Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { checkNotAbandoned } from "../admission/abandoned-writes.ts";
-import {
-  type Admission,
-  type AdmissionModules,
-  type AdmittedKeys,
-  checkLease,
-} from "../admission/admission.ts";
+import type { Admission, AdmissionModules, AdmittedKeys } from "../admission/admission.ts";
 import type { AdmissionQueue } from "../admission/admission-queue.ts";
+import { isConfigConfirmed } from "../admission/config-guard.ts";
 import { RESPONSE_BYTES_MAX, type ResponseBudget } from "../admission/response-budget.ts";
 import { measureRead, measureWrite } from "../measure.ts";
 import type { ProtocolModules } from "../protocol.ts";
@@ -86,15 +82,13 @@ export class Batch {
   /**
    * Admits the group as one operation. Nothing is awaited between planning and admission, so the group's replicas are
    * those of the current configuration. Never rejects.
-   *
-   * A group `needsLease` if its quorums must overlap those of other operations. Its successes then count only while
-   * this node has the configuration lease: a majority's confirmation that its configuration is current.
    */
   async #runGroup<I extends BatchItem>(group: Group<I>, rounds: Rounds<I>): Promise<void> {
-    const { admission, clock, clusterConfig, telemetry } = this.#modules;
+    const { admission, clock, telemetry } = this.#modules;
     const { first, needsLease, op } = group;
-    if (this.#mustWait(group)) return this.#startUngrouped(group.keys);
-    const { version } = clusterConfig();
+    // A group cannot wait before it starts, but single operations can.
+    const wanted = { op, bucket: first.item.bucket, needsLease };
+    if (!isConfigConfirmed(wanted, this.#deadline, this.#modules)) return this.#startUngrouped(group.keys);
     const { mode } = first.target.properties;
     const keys: AdmittedKeys = { count: group.keys.length, errors: [] };
     // The indexes of the keys that have left the group to run as single operations.
@@ -117,16 +111,9 @@ export class Batch {
     let failure: KvError | undefined;
     try {
       if (request.kind === "write") checkNotAbandoned({ arrival: request.arrival });
-      const facts = { op, mode, key: undefined, keys, request, timeoutMs, begun, refused } as const;
+      const facts = { op, mode, key: undefined, keys, request, timeoutMs, begun, refused, needsLease } as const;
       await admission.run(facts, async (deadline) => {
         await rounds(group, { deadline, settle, runAsSingle }, this.#modules);
-        // The configuration lease must still be valid, unless no key has a success to report.
-        if (!needsLease || keys.errors.length === keys.count) return;
-        // A write has been sent to its replicas by now, so it may have been applied.
-        const outcome = op === "read" ? refused : "unknown";
-        // The check may wait for the lease until `endsAt`, the end of the operation's full timeout.
-        const leaseCheck = checkLease({ version, outcome, until: deadline.endsAt }, this.#modules);
-        if (leaseCheck !== undefined) await leaseCheck;
       });
     } catch (error) {
       failure = asKvError(error, request, telemetry);
@@ -157,22 +144,6 @@ export class Batch {
       measureRead(mode, result.result, metrics);
       this.#countResponse(result.result);
     }
-  }
-
-  /**
-   * Whether this node is waiting for a newer cluster configuration or for its lease. A group cannot wait before it
-   * starts, so it is then split into single operations. `caughtUp` and `awaitLease` return a promise only if there is
-   * something to wait for, and are called just to find that out.
-   */
-  #mustWait({ first, needsLease, op }: Group): boolean {
-    const { awaitLease, caughtUp } = this.#modules;
-    const wait =
-      caughtUp("not-applied", this.#deadline, { op, bucket: first.item.bucket }) ??
-      (needsLease ? awaitLease("not-applied", this.#deadline) : undefined);
-    wait?.catch(() => {
-      // Each item runs into the same failure, and reports it with its own outcome.
-    });
-    return wait !== undefined;
   }
 
   #startUngrouped(items: readonly Indexed[]): void {

@@ -12,8 +12,9 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { type Admission, type AdmissionModules, checkLease } from "../admission/admission.ts";
+import type { Admission } from "../admission/admission.ts";
 import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
+import { confirmConfig } from "../admission/config-guard.ts";
 import type { ReadValuesModules } from "../batching/read-values.ts";
 import { propertiesOf } from "../target.ts";
 import { canContinueSnapshot, logEndCursor, snapshotCursor, snapshotPage } from "./snapshot.ts";
@@ -52,7 +53,6 @@ interface ChangeFeedModules extends ChangesModules, ReadValuesModules {
   readonly admission: Admission;
   readonly clusterConfig: () => ClusterConfig;
   readonly subscribers: WaitingSubscribers;
-  readonly awaitLease: AdmissionModules["awaitLease"];
   readonly telemetry: Telemetry;
   /** The node is stopping. */
   readonly isEnding: () => boolean;
@@ -152,26 +152,19 @@ export class ChangeFeed {
     const begun = clock.now();
     const until = admission.deadlineOf(begun, timeoutMs);
     const wanted = { op: "changes", bucket } as const;
-    // Wait for the newest cluster configuration, and for the lease by which a majority confirms that it is current.
-    // "not-applied" is the outcome that an error reports, since this request writes nothing.
-    await admission.caughtUp("not-applied", until, wanted);
-    await admission.awaitLease("not-applied", until, wanted);
+    await confirmConfig({ outcome: "not-applied", until, request: wanted }, admission);
     const { mode } = propertiesOf(clusterConfig(), bucket);
     checkReadable(clusterConfig(), bucket);
-    const facts = { op: "changes", mode, key: undefined } as const;
+    const facts = { op: "changes", mode, key: undefined, needsLease: true } as const;
     const requested = { ...facts, request, timeoutMs, begun, refused: "not-applied" } as const;
     return admission.run(requested, async (deadline) => {
       const feed = { bucket, prefix: request.prefix };
-      const { version } = clusterConfig();
       const addValues: ChangesPlan["addValues"] = async (changes) =>
         request.withValues
           ? this.#values.add(changes, request, admission.timeoutMs(timeoutMs))
           : changes;
       const plan = planOf(clusterConfig(), { feed, limit: request.limit, deadline, addValues });
       const { changes, cursor, start, isCurrent } = await this.#pageAfter(request.since, plan);
-      // If the lease ran out during the read, the page may come from members that no longer own the keys.
-      const outcome = "not-applied";
-      await checkLease({ version, outcome, until: deadline.endsAt }, this.#modules);
       const startCursor = start && cursorText(plan, start);
       return { changes, cursor: cursorText(plan, cursor), startCursor, isCurrent };
     });

@@ -14,7 +14,7 @@ import type { SessionTokens } from "../../core/session/session-tokens.ts";
 import type { RecordView } from "../../core/version/view.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ListRequest, ListResult, QuorumFacts, ReadResult } from "../../ports/operations.ts";
-import { type Admission, type AdmissionModules, checkLease } from "../admission/admission.ts";
+import type { Admission } from "../admission/admission.ts";
 import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
 import type { Deadline } from "../rounds/deadline.ts";
 import { dependsOnConfig, type ReplicaSet } from "../../core/layout/replica-set.ts";
@@ -28,8 +28,6 @@ const RANGE_READS_MAX = 256;
 
 interface ListingsModules extends ListModules {
   readonly admission: Admission;
-  /** For `checkLease`. */
-  readonly awaitLease: AdmissionModules["awaitLease"];
   readonly cursors: CursorTokens;
   readonly clusterConfig: () => ClusterConfig;
   readonly sessions: SessionTokens;
@@ -82,14 +80,7 @@ export class Listings {
     return this.#list(request, this.#modules.clock.now());
   }
 
-  /**
-   * 1. Waits for any newer configuration that this node has heard of (`caughtUp`).
-   * 2. Finds the key range and R, and waits for the configuration lease if R needs it.
-   * 3. Builds the page, within the limit of its class and the limit on all operations (`admission.run`).
-   *
-   * A wait is undefined if there is nothing to wait for. Every error reports the outcome `not-applied`, since a listing
-   * writes nothing.
-   */
+  /** Builds the page within the limit of its class, and the limit on all operations. */
   async #list(request: ListRequest, begun: Instant): Promise<Listed> {
     const { admission, cursors, sessions } = this.#modules;
     const until = admission.deadlineOf(begun, request.timeoutMs);
@@ -123,14 +114,16 @@ export class Listings {
       // The configuration may have changed during the wait, so start again.
       return this.#list(request, begun);
     }
-    const labels = { op: "list", mode: properties.mode, key: undefined } as const;
+    // A session must check each value against what it has seen, which only a read does.
+    const withValues = request.withValues === true && session === undefined;
+    // Listed values stand in for reads, so they get a read's recheck of the lease.
+    const guarded = { version: config.version, needsLease: needsLease && withValues };
+    const labels = { op: "list", mode: properties.mode, key: undefined, ...guarded } as const;
     const operation = { ...labels, request, timeoutMs, begun, refused: "not-applied" } as const;
     const buildPage = async (deadline: Deadline): Promise<Listed> => {
       // A value that the session has seen expire must not reappear because a replica's clock is behind.
       const sessionClock = session?.state.clock ?? NO_TIMESTAMP;
       const sizes = request.withMetadata === true ? new ListedSizes() : undefined;
-      // A session must check each value against what it has seen, which only a read does.
-      const withValues = request.withValues === true && session === undefined;
       const plan = {
         range,
         partition,
@@ -146,14 +139,6 @@ export class Listings {
         mirror,
       };
       const { keys, metadata, views, last, acked, work } = await list(plan, modules);
-      // Listed values stand in for reads, so they get a read's final check: the lease may have expired in a pause.
-      if (withValues && needsLease) {
-        const { version } = config;
-        await checkLease(
-          { version, outcome: "not-applied", until: deadline.endsAt },
-          this.#modules,
-        );
-      }
       const quorum = { needed: r, acked, epoch: layout.epoch.number };
       return {
         keys,

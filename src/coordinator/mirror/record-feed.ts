@@ -10,12 +10,11 @@ import { base64url, EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, Key, NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import { LOG_ENTRIES_MAX } from "../../core/messages/changes.ts";
 import { bucketWatermark, type Mirror } from "../../core/mirror/mirror.ts";
 import type { KeyedRecord, RecordPage } from "../../core/mirror/site-messages.ts";
-import { type AdmissionModules, checkLease } from "../admission/admission.ts";
+import { type GuardModules, runGuarded } from "../admission/config-guard.ts";
 import type { ChangeFeed } from "../changes/change-feed.ts";
 import {
   planOf,
@@ -37,9 +36,8 @@ const RESPONSE_MS_MAX = 500;
 const PAGE_TIMEOUT_MS = 4_000;
 
 export interface RecordFeedModules
-  extends ChangesModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "running"> {
+  extends ChangesModules, GuardModules {
   readonly changeFeed: Pick<ChangeFeed, "resume">;
-  readonly clusterConfig: () => ClusterConfig;
   readonly scan: ScanMember;
 }
 
@@ -214,31 +212,21 @@ export class RecordFeed {
 
   /** Runs one read with the current cluster configuration, under a valid configuration lease. */
   async #withPlan<T>(bucket: BucketName, read: (plan: ChangesPlan) => Promise<T>): Promise<T> {
-    const { awaitLease, caughtUp, clock, clusterConfig, running } = this.#modules;
-    // `outcome` only labels the errors of these checks, which writes use too.
-    const outcome = "not-applied";
+    const { clock } = this.#modules;
     const until = clock.now() + PAGE_TIMEOUT_MS;
-    await caughtUp(outcome, until);
-    await awaitLease(outcome, until);
-    const config = clusterConfig();
-    const deadline = new Deadline(clock, PAGE_TIMEOUT_MS);
-    // Registers the read as a running operation, for which a rebalance waits.
-    const cohort = running.begin();
+    const guarded = { outcome: "not-applied", until, workMs: PAGE_TIMEOUT_MS } as const;
+    let deadline: Deadline | undefined;
     try {
-      const feed = { bucket, prefix: EMPTY_BYTES };
-      const addValues: ChangesPlan["addValues"] = async (changes) => changes;
-      const basePlan = planOf(config, { feed, limit: LOG_ENTRIES_MAX, deadline, addValues });
-      // Tombstones are kept until the peer has them, so no cursor is too old.
-      const plan = { ...basePlan, deletesKeptMs: Infinity };
-      const result = await read(plan);
-      // The result counts only if the configuration is still confirmed, and no rebalance has gone ahead without
-      // waiting.
-      await checkLease({ version: config.version, outcome, until: deadline.endsAt }, this.#modules);
-      running.checkNotOvertaken(cohort, outcome);
-      return result;
+      return await runGuarded(guarded, this.#modules, (config) => {
+        deadline = new Deadline(clock, PAGE_TIMEOUT_MS);
+        const feed = { bucket, prefix: EMPTY_BYTES };
+        const addValues: ChangesPlan["addValues"] = async (changes) => changes;
+        const plan = planOf(config, { feed, limit: LOG_ENTRIES_MAX, deadline, addValues });
+        // Tombstones are kept until the peer has them, so no cursor is too old.
+        return read({ ...plan, deletesKeptMs: Infinity });
+      });
     } finally {
-      running.end(cohort);
-      deadline.cancel();
+      deadline?.cancel();
     }
   }
 }

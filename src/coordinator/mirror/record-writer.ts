@@ -4,7 +4,6 @@ import { latin1Text } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, WriteId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { BATCH_ITEMS_MAX, GROUP_BYTES_MAX } from "../../core/limits/batch-limits.ts";
 import {
   isReceiving,
@@ -19,7 +18,7 @@ import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { writeIdentity } from "../../core/version/write-identity.ts";
 import type { Instant } from "../../ports/clock.ts";
-import { type AdmissionModules, checkLease } from "../admission/admission.ts";
+import { type GuardModules, runGuarded } from "../admission/config-guard.ts";
 import { replicateGroup, type PlannedRecord } from "../batching/replicate-group.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
 import { Deadline } from "../rounds/deadline.ts";
@@ -52,8 +51,7 @@ const NO_REQUEST = {
 } as const;
 
 interface RecordWriterModules
-  extends RoundModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "running"> {
-  readonly clusterConfig: () => ClusterConfig;
+  extends RoundModules, GuardModules {
   /** The timestamp up to which version vectors may be pruned: `TombstoneGc.pruningWatermark`. */
   readonly pruningWatermark: () => HlcTimestamp | undefined;
   readonly sequencer: {
@@ -154,28 +152,15 @@ export class RecordWriter {
     await allFinished(Array.from({ length: CONCURRENT_GROUPS_MAX }, work));
   }
 
-  /**
-   * Takes the same steps as a client's write. It waits for the newest configuration and for the configuration lease,
-   * counts as running so that a rebalance waits for it, and checks afterwards that the lease is still valid.
-   */
   async #writeGroup(group: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
-    const { awaitLease, caughtUp, clock, clusterConfig, running } = this.#modules;
-    // Errors report the outcome `unknown`; other groups may be stored already.
-    const outcome = "unknown";
-    const until = clock.now() + this.#timeoutMs;
-    await caughtUp(outcome, until);
-    await awaitLease(outcome, until);
-    const { version } = clusterConfig();
-    const cohort = running.begin();
-    try {
+    const until = this.#modules.clock.now() + this.#timeoutMs;
+    // Errors report the outcome `unknown`, because other groups may be stored already.
+    await runGuarded({ outcome: "unknown", until }, this.#modules, () =>
       // All records are of one bucket, so they have the same mode.
-      await (group[0]?.record.mode === "strong"
+      group[0]?.record.mode === "strong"
         ? allFinished(group.map((each) => this.#propose(each, write)))
-        : this.#merge(group, write));
-      await checkLease({ version, outcome, until }, this.#modules);
-    } finally {
-      running.end(cohort);
-    }
+        : this.#merge(group, write),
+    );
   }
 
   /** Filters `lww` or `siblings` records by the inbound fence, and writes the rest to their replicas. */

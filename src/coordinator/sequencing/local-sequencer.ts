@@ -1,5 +1,5 @@
 import { reasonText, type OnGroupResponse, type OnResponse } from "../../core/response.ts";
-import { KvError, type Outcome } from "../../core/errors.ts";
+import { KvError } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import {
@@ -13,8 +13,8 @@ import { FEATURES } from "../../core/releases/features.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Sequencer, Sequencers } from "../../ports/sequencer.ts";
 import type { Span } from "../../ports/tracing.ts";
+import type { GuardModules } from "../admission/config-guard.ts";
 import { OperationLog, type OperationLogOptions } from "../admission/operation-log.ts";
-import type { RunningOperations } from "../admission/running-operations.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import {
   SiblingsSequencer,
@@ -51,21 +51,11 @@ const LEFT_SHARE_MIN = 0.25;
 const KEY_BUSY = "is still busy with earlier writes of the key";
 
 interface LocalSequencerModules
-  extends SiblingsSequencerModules, ProposerModules, Pick<WaitQueuesModules, "leaseLeftMs"> {
-  readonly clusterConfig: () => ClusterConfig;
+  extends GuardModules, SiblingsSequencerModules, ProposerModules, Pick<WaitQueuesModules, "leaseLeftMs"> {
   /** @throws KvError `clock-unsafe` if this node's clock is too far from those of the members */
   readonly checkClock: () => void;
-  /**
-   * Waits for a newer cluster configuration that this node has heard of; undefined if there is nothing to wait for. If
-   * `until` passes, it rejects with an error that reports `outcome` as the fate of the write.
-   */
-  readonly caughtUp: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
-  /** Likewise, waits until this node has a valid configuration lease. */
-  readonly awaitLease: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
   /** Whether the local disk would accept such a version. */
   readonly hasSpaceFor: (write: WriteClass) => boolean;
-  /** Counts operations by the layout that they use (their cohort), so that a rebalance can wait for them. */
-  readonly running: RunningOperations;
   /** The sequencers of all members, given this node's own. */
   readonly sequencersWith: (local: Sequencer) => Sequencers;
 }
@@ -294,8 +284,7 @@ export class LocalSequencer implements Sequencer {
     }
     const replicas = config.layout.replicaSet(partitionOfRecordKey(request.key), properties);
     const plan = planOf(request, { properties, replicas }, config, deadline);
-    // A quorum that must overlap others needs the configuration lease: proof that this node's configuration is current.
-    // W=1 with R=2 and N=3 overlaps nothing. After a wait, start again, because the configuration may have changed.
+    // After a wait, start again, because the configuration may have changed.
     const leaseWait = dependsOnConfig(plan.w, replicas)
       ? modules.awaitLease("not-applied", deadline.at)
       : undefined;

@@ -28,6 +28,7 @@ import type {
 import { checkNotAbandoned } from "../admission/abandoned-writes.ts";
 import { AdmissionQueue } from "../admission/admission-queue.ts";
 import type { Admission, AdmissionOptions } from "../admission/admission.ts";
+import { confirmConfig } from "../admission/config-guard.ts";
 import type { Quotas } from "../admission/quotas.ts";
 import type { WriteBudget } from "../admission/write-budget.ts";
 import type { Batches } from "../batching/batches.ts";
@@ -210,13 +211,11 @@ export class Transactions {
     return results;
   }
 
-  /** Waits until this node has the current cluster configuration, and the lease that lets it act on it. */
   async #awaitConfig(keys: readonly KeyAddress[], refused: Outcome, until: Instant): Promise<void> {
     const { admission } = this.#modules;
     for (const bucket of new Set(keys.map((one) => one.bucket))) {
-      const wanted = { op: "transaction", bucket } as const;
-      await admission.caughtUp(refused, until, wanted);
-      await admission.awaitLease(refused, until, wanted);
+      const request = { op: "transaction", bucket } as const;
+      await confirmConfig({ outcome: refused, until, request }, admission);
     }
   }
 
@@ -231,7 +230,9 @@ export class Transactions {
     const { timeoutMs, refused } = request;
     const logged = { ...tracedOf(request), bucket: placed[0]?.bucket as BucketName };
     const about = { op: "transaction", mode: "strong", key: undefined, request: logged } as const;
-    return admission.run({ ...about, timeoutMs, begun: clock.now(), refused }, (deadline) =>
+    // Each step picks its own replicas, and rechecks the lease itself.
+    const facts = { ...about, timeoutMs, begun: clock.now(), refused, needsLease: false };
+    return admission.run(facts, (deadline) =>
       runTransaction(this.#planOf(placed, writes, deadline), this.#modules, whileLocked),
     );
   }

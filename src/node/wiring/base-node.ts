@@ -1,3 +1,4 @@
+import { confirmConfig } from "../../coordinator/admission/config-guard.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { withGenerationStamp } from "../../core/layout/bucket-change.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
@@ -94,8 +95,7 @@ export abstract class BaseNode {
   async configConfirmed(timeoutMs: number): Promise<void> {
     const { guards } = this.#parts.cluster;
     const until = this.clock.now() + timeoutMs;
-    await guards.caughtUp("not-applied", until);
-    await guards.awaitLease("not-applied", until);
+    await confirmConfig({ outcome: "not-applied", until }, guards);
   }
 
   watchConfig(onChange: () => void): void {

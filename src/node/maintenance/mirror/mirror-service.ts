@@ -1,4 +1,5 @@
 import { ConcurrencyLimit } from "../../../coordinator/admission/concurrency-limit.ts";
+import { confirmConfig } from "../../../coordinator/admission/config-guard.ts";
 import { propertiesOf } from "../../../coordinator/target.ts";
 import { EMPTY_BYTES, fromBase64url } from "../../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../../core/errors.ts";
@@ -299,15 +300,9 @@ export class MirrorService implements Mirrors {
     }
   }
 
-  /**
-   * Waits until this node has the newest cluster configuration that it has heard of (`caughtUp`), and a majority has
-   * confirmed it (`awaitLease`). A timeout has the outcome `not-applied`, because nothing has been changed yet.
-   */
   async #awaitConfig(): Promise<void> {
-    const { awaitLease, caughtUp, clock } = this.#modules;
-    const until = clock.now() + CONFIG_WAIT_MS_MAX;
-    await caughtUp("not-applied", until);
-    await awaitLease("not-applied", until);
+    const until = this.#modules.clock.now() + CONFIG_WAIT_MS_MAX;
+    await confirmConfig({ outcome: "not-applied", until }, this.#modules);
   }
 
   async #status(bucket: BucketName, mirror: Mirror): Promise<MirrorStatus> {

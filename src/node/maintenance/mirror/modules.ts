@@ -1,10 +1,10 @@
+import type { ConfigWaits } from "../../../coordinator/admission/config-guard.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Operations } from "../../../ports/operations.ts";
 import type { Rng } from "../../../ports/rng.ts";
 import type { LocalSite } from "./local-site.ts";
 import type { PeerSite } from "./peer-site.ts";
-import type { AdmissionModules } from "../../../coordinator/admission/admission.ts";
 import type { RecordFeed } from "../../../coordinator/mirror/record-feed.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
@@ -13,7 +13,7 @@ import type { HlcTimestamp } from "../../../core/hlc.ts";
 import type { RecordWriter } from "../../../coordinator/mirror/record-writer.ts";
 
 /** What any node needs to serve operators and the other site of a mirror. `node/wiring/mirroring.ts` assembles it. */
-export interface MirrorModules extends Pick<AdmissionModules, "awaitLease" | "caughtUp"> {
+export interface MirrorModules extends ConfigWaits {
   /** @throws KvError `clock-unsafe` if this node's clock is too far from those of the members */
   readonly checkClock: () => void;
   readonly clock: Clock;

@@ -1,4 +1,4 @@
-import type { AdmissionRequest } from "../../../coordinator/admission/admission.ts";
+import type { AdmissionRequest } from "../../../coordinator/admission/config-guard.ts";
 import { KvError, type Outcome } from "../../../core/errors.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";

@@ -1,4 +1,5 @@
-import { type AdmissionModules, checkLease } from "../../../coordinator/admission/admission.ts";
+import type { AdmissionModules } from "../../../coordinator/admission/admission.ts";
+import { type ConfigWaits, checkLease, confirmConfig } from "../../../coordinator/admission/config-guard.ts";
 import { uncoveredPartitions } from "../../../core/changes/coverage.ts";
 import { EMPTY_BYTES, utf8 } from "../../../core/encoding/bytes.ts";
 import { KvError } from "../../../core/errors.ts";
@@ -23,7 +24,7 @@ const TIMEOUT_MS = 1_500;
 const ALL_PARTITIONS = Array.from({ length: PARTITION_COUNT }, (_, at) => at);
 
 interface ClusterPauseModules
-  extends PeerRequestModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "checkClock"> {
+  extends PeerRequestModules, ConfigWaits, Pick<AdmissionModules, "checkClock"> {
   readonly self: NodeId;
   /** Whether the failure detector expects the member to respond at once. */
   readonly isPrompt: (member: NodeId) => boolean;
@@ -175,15 +176,10 @@ export class ClusterPause implements Pauses {
     }
   }
 
-  /**
-   * Waits for any newer configuration that this node has heard of, and for the configuration lease. A timeout throws an
-   * error with the outcome `not-applied`.
-   */
   async #currentConfig(): Promise<ClusterConfig> {
-    const { awaitLease, caughtUp, clock, clusterConfig } = this.#modules;
+    const { clock, clusterConfig } = this.#modules;
     const until = clock.now() + TIMEOUT_MS;
-    await caughtUp("not-applied", until);
-    await awaitLease("not-applied", until);
+    await confirmConfig({ outcome: "not-applied", until }, this.#modules);
     return clusterConfig();
   }
 
