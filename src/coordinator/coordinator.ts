@@ -324,8 +324,8 @@ export class Coordinator implements Operations {
   }
 
   /**
-   * The change feeds as mirrors (copies of a bucket in another cluster) read them. Their repairs wait for no more
-   * replicas than they read. Otherwise one failed replica would stall a mirror of a bucket with W = N.
+   * The change feeds as mirrors read them. Their repairs wait for no more replicas than they read. Otherwise one failed
+   * replica would stall a mirror of a bucket with W = N.
    */
   recordFeed(scan: RecordFeedModules["scan"]): RecordFeed {
     const readAndRepair: RecordFeedModules["readAndRepair"] = (key, replicas) =>
@@ -357,7 +357,7 @@ export class Coordinator implements Operations {
   }
 
   /**
-   * Aborts or completes the transaction that holds this intent, its lock on the key.
+   * Aborts or completes the transaction that holds this intent.
    *
    * @throws KvError if one of its keys is unavailable
    */

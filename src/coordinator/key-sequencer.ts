@@ -5,8 +5,8 @@ import type { ForwardPlan } from "./rounds/forward-plan.ts";
 import { writeFailure } from "./rounds/replicate.ts";
 
 /**
- * A forwarded write as the key's sequencer runs it. The sequencer is the one replica that orders the writes of a key in
- * a `siblings` or `strong` bucket; `sequencing/local-sequencer.ts` builds this plan from the coordinator's request.
+ * A forwarded write as the key's sequencer runs it. `sequencing/local-sequencer.ts` builds this plan from the
+ * coordinator's request.
  */
 export interface SequencerPlan extends ForwardPlan {
   /** The key as text, for use in Maps. */

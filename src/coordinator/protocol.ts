@@ -51,10 +51,7 @@ export interface Protocol {
    * @throws KvError as `read` does
    */
   repair(plan: WriteBackPlan, modules: ProtocolModules): Promise<KvRecord | undefined>;
-  /**
-   * Set for `siblings` and `strong`. In these modes the coordinator forwards a write to the key's sequencer, the
-   * replica that orders its writes.
-   */
+  /** Set for `siblings` and `strong`. In these modes the coordinator forwards a write to the key's sequencer. */
   readonly forwarding?: Forwarding;
 }
 
@@ -130,7 +127,7 @@ export function checkNotDelayed(
 }
 
 /**
- * Fills in a write's defaults and its write id (the idempotency key): the first step of `write` in every mode.
+ * Fills in a write's defaults and its write id: the first step of `write` in every mode.
  *
  * @throws KvError as {@link checkNotDelayed}
  */

@@ -48,8 +48,7 @@ type CheckedWrite = Omit<WriteRequest, "timeoutMs">;
 
 /**
  * - `admitted`: the write runs as it is.
- * - `unless-growing`: the write runs with `mustNotGrow`. The key's sequencer, the replica that orders its writes (in a
- *   `strong` bucket, the Paxos proposer), rejects it if it would enlarge the key.
+ * - `unless-growing`: the write runs with `mustNotGrow`. The key's sequencer rejects it if it would enlarge the key.
  * - `full`: the quota is used up, and the write would add bytes.
  * - An error: the check itself failed.
  */

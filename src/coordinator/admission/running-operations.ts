@@ -3,10 +3,7 @@ import { KvError, type Outcome } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Layout } from "../../core/layout/layout.ts";
 
-/**
- * The running operations that began under one version of the cluster configuration. Its layout assigns the
- * partitions to members, and its epoch numbers it.
- */
+/** The running operations that began under one version of the cluster configuration. */
 export interface Cohort {
   readonly layout: Layout;
   readonly lastRemoval: number;
@@ -74,10 +71,10 @@ export class RunningOperations {
   }
 
   /**
-   * Call this before an operation succeeds. It concerns only coordinator-only nodes, which store no data: a rebalance
-   * waits for their operations through the members that know them. If one rebalance has removed all of those members,
-   * the next one has not waited. So an operation that began while partitions were moving, say in epoch 5, may still
-   * succeed in epoch 6, which ends that rebalance. It must fail from epoch 7, which begins another.
+   * Call this before an operation succeeds. It concerns only coordinator-only nodes: a rebalance waits for their
+   * operations through the members that know them. If one rebalance has removed all of those members, the next one has
+   * not waited. So an operation that began while partitions were moving, say in epoch 5, may still succeed in epoch 6,
+   * which ends that rebalance. It must fail from epoch 7, which begins another.
    *
    * @throws KvError `starting-or-draining` with this outcome
    */

@@ -35,7 +35,7 @@ export interface BatchModules extends ProtocolModules, AdmissionModules {
 
 /**
  * The protocol of a group: `readGroup`, `writeGroup` for `lww` writes, or `forwardGroup` for `strong` and `siblings`
- * writes, which it forwards to the replica that orders each key's writes.
+ * writes, which it forwards to each key's sequencer.
  */
 type Rounds<I extends BatchItem> = (
   group: Group<I>,

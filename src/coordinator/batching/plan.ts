@@ -40,7 +40,7 @@ export interface Group<I extends BatchItem = BatchItem> {
   readonly subgroups: Map<string, Subgroup<I>>;
   /**
    * Whether its quorums must overlap those of other operations. An outdated layout would break that, so the coordinator
-   * needs the configuration lease, its proof that its cluster configuration is current.
+   * needs the configuration lease.
    */
   readonly needsLease: boolean;
   /** R or W. */

@@ -243,7 +243,7 @@ export class ChangeFeed {
   }
 
   #readPage(cursor: ChangeCursor, plan: ChangesPlan): Promise<PageAttempt> {
-    // A mirror (replication to another cluster) needs full records, so it brings its own reader.
+    // A mirror needs full records, so it brings its own reader.
     if (plan.readPage !== undefined) return plan.readPage(cursor);
     const { snapshot } = cursor;
     if (snapshot === undefined) return readLogs(cursor, plan, this.#modules);

@@ -157,8 +157,8 @@ export async function snapshotPage(
       records,
     })),
   );
-  // A subscriber without a copy does not need deleted or expired keys. A lease (a `strong` value with a TTL) is live
-  // until its tombstone is written. A read-only mirror cannot write that, so there an expired lease is hidden too.
+  // A subscriber without a copy does not need deleted or expired keys. A lease is live until its tombstone is written.
+  // A read-only mirror cannot write that, so there an expired lease is hidden too.
   const isWanted = (versions: ReplicaVersions): boolean => {
     const merged = mergedOf(versions);
     if (snapshot.hasCopy) return true;

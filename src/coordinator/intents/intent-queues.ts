@@ -21,7 +21,7 @@ import { IntentQueue, type Waiter } from "./intent-queue.ts";
 // `blockersOf` says which intents an operation must wait for.
 //
 // The coordinator is the node that has the client's request. It sends each step of a transaction, such as `lock`, to
-// the key's proposer (in type names, its sequencer): the replica that runs Paxos for the key.
+// the key's proposer.
 
 /**
  * After this long, the proposer responds with `locked`, and the coordinator asks again. It is below the time after

@@ -9,11 +9,11 @@ import {
 } from "../../core/version/strong/intent.ts";
 import { runStep, type StepModules, type StepScope } from "./steps.ts";
 
-// Ends a transaction from one of its intents (the locks that it leaves on keys), when its coordinator is slow or has
-// failed. Writers that wait for a key, readers and a background job all do this. One key of a transaction is its
-// primary, and the others are secondaries. A step (`runStep`) is one operation on the Paxos register of one key.
-// A `release` step removes a pending intent, and applies its staged write only if given `committedAt`. A `forget` step
-// removes the commit record, which is the second kind of `Intent`.
+// Ends a transaction from one of its intents, when its coordinator is slow or has failed. Writers that wait for a key,
+// readers and a background job all do this. One key of a transaction is its primary, and the others are secondaries. A
+// step (`runStep`) is one operation on the Paxos register of one key. A `release` step removes a pending intent, and
+// applies its staged write only if given `committedAt`. A `forget` step removes the commit record, which is the second
+// kind of `Intent`.
 //
 // Invariant: a secondary key's staged write is applied if the transaction has committed, and is dropped only if it
 // never can. Only the register of the transaction's primary key knows which:

@@ -36,10 +36,7 @@ const ENTRIES_MIN = 16;
 
 interface ListPlan extends Omit<GroupPlan, "aliveAt" | "extra" | "r" | "warmsCache"> {
   readonly limit: number;
-  /**
-   * Set for a range read: the only partition that has keys of the range. A bucket with `partitionSegments` places each
-   * key by the first parts of its path, its partition key, so keys that share those are in one partition.
-   */
+  /** Set for a range read: the only partition that has keys of the range. */
   readonly partition?: number | undefined;
   /** A subset of the partitions, so that a client can list several concurrently. Unrelated to `partitionSegments`. */
   readonly segment?: ListSegment | undefined;
@@ -47,7 +44,6 @@ interface ListPlan extends Omit<GroupPlan, "aliveAt" | "extra" | "r" | "warmsCac
   readonly rOf: (replicas: ReplicaSet) => number;
   /** Values expired at this timestamp are not listed, regardless of the replicas' clocks. */
   readonly clock: HlcTimestamp;
-  /** The bucket's replication to or from another cluster, if any. */
   readonly mirror: Mirror | undefined;
 }
 
@@ -212,8 +208,8 @@ class Page implements ListedPage {
       const agreed = agreedRecord(records);
       const merged = agreed ?? this.#merged(key, records);
       if (merged === undefined || !isLive(merged, now)) continue;
-      // A `strong` value with a TTL (a lease) stays live until its tombstone is written. A read-only mirror cannot
-      // write one, so it goes by the clock.
+      // A lease stays live until its tombstone is written. A read-only mirror cannot write one, so it goes by the
+      // clock.
       if (hidesExpiredLease(this.#plan.mirror, merged, now)) continue;
       this.keys.push(key);
       if (sizes !== undefined) this.metadata.push(sizes.metadataOf(key, merged, now));

@@ -71,8 +71,8 @@ async function writeInSession(
 }
 
 /**
- * Runs one attempt of a write. A client's retries are further attempts with the same write id (the idempotency key),
- * and may overlap with this one. There are three steps:
+ * Runs one attempt of a write. A client's retries are further attempts with the same write id, and may overlap with
+ * this one. There are three steps:
  *
  * 1. Read this node's clock. Suppose that this came after step 2, and the attempt stalled in between, while a retry and
  *    then a newer write succeeded. The stalled attempt would get the highest timestamp, and replace the newer write.

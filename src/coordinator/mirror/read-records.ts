@@ -16,9 +16,8 @@ import { resolveChanges } from "../changes/resolve-changes.ts";
 import { encodeStrong } from "../../core/version/strong/strong-record.ts";
 import { NO_INTENTS } from "../../core/version/strong/intent-list.ts";
 
-// Reads the full records that a mirror sends to its other site, the peer: the second cluster that replicates the
-// bucket. A key is read from all of its available replicas, in groups with one message per member, and is repaired
-// first if too few of them have the newest version.
+// Reads the full records that a mirror sends to its other site, the peer. A key is read from all of its available
+// replicas, in groups with one message per member, and is repaired first if too few of them have the newest version.
 
 export const PAGE_BYTES_MAX = 4 * 1024 * 1024;
 const PAGE_MS_MAX = 1_000;

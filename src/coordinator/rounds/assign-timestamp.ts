@@ -48,9 +48,9 @@ export function assignTimestamp(
 }
 
 /**
- * Like {@link assignTimestamp}, but if its disk is failing, the node writes as a temporary actor (writer identity)
- * instead of waiting. That actor is unique to this run, so the `Dot` (timestamp and actor) is unique without a stored
- * limit. Only for `lww`, which has no version vector that would have to list the actor.
+ * Like {@link assignTimestamp}, but if its disk is failing, the node writes as a temporary actor instead of waiting.
+ * That actor is unique to this run, so the `Dot` (timestamp and actor) is unique without a stored limit. Only for
+ * `lww`, which has no version vector that would have to list the actor.
  *
  * @throws as {@link assignTimestamp}
  */
@@ -164,7 +164,6 @@ export function ttlStartMsOf({ timestamp, latest }: AssignedTimestamp): number {
  * Builds the version that a write stores.
  *
  * With `leasing`, the TTL is also recorded as a lease, which replicas time on their monotonic clocks, as for a lock.
- * This is unrelated to the node's timestamp lease.
  */
 export function versionOf(
   { content, identity, ttlSeconds, bucketTtlSeconds, leasing }: WritePlan,

@@ -68,8 +68,8 @@ export class Deadline {
 
   /**
    * Makes the deadline pass after half of the time that is left, unless {@link restoreFullTimeout} is called before. A
-   * sequencer, the replica to which a coordinator has forwarded a write, does this while it has not written yet: if it
-   * is stuck, the coordinator has the other half to try another replica.
+   * sequencer does this while it has not written yet: if it is stuck, the coordinator has the other half to try another
+   * replica.
    */
   halve(): void {
     const now = this.#clock.now();

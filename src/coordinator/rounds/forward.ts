@@ -29,8 +29,8 @@ export type ForwardResult =
   | Extract<SequencerResponse, { kind: "unmet" | "step" }>;
 
 /**
- * Forwards a `siblings` or `strong` operation to its sequencer: the replica that orders the key's writes, and runs
- * their rounds. That is the first replica in `order` that accepts the operation.
+ * Forwards a `siblings` or `strong` operation to its sequencer. That is the first replica in `order` that accepts the
+ * operation.
  *
  * The next replica is tried only if the earlier ones provably did nothing. Suppose that n1 does not respond, and n2
  * then performs the write. n1 could still perform it long after the client had its response, and would supersede the

@@ -27,8 +27,7 @@ interface KnownWrite {
 }
 
 /**
- * Completes an `lww` or `siblings` attempt (one try of a write) whose timestamp query, the phase before it writes,
- * found its write id.
+ * Completes an `lww` or `siblings` attempt whose timestamp query found its write id.
  *
  * Invariant: this attempt creates no version, and is acknowledged only when W replicas have the earlier one or a later
  * write that superseded it. So it fetches the whole record from a witness, and replicates that.

@@ -32,7 +32,6 @@ import {
 } from "./shared-rounds.ts";
 
 // The write phase of `lww` and `siblings` writes, and the plan and the errors that the writes of all modes share.
-// A sequencer is the replica to which the coordinator forwards a `siblings` or `strong` write, and which then runs it.
 
 /** For the local write of a `siblings` sequencer: see `watchLocalWrite`. */
 const NO_DEADLINE = Number.POSITIVE_INFINITY;

@@ -12,7 +12,7 @@ import type { RoundEnd, SentRequest } from "./replica-selector.ts";
  * A round sends one kind of request to replicas, and waits for enough responses.
  *
  * - `timestamp`: the query for a key's highest timestamp, before a write
- * - `forward`: hands an operation to its sequencer, the replica that runs it for the coordinator
+ * - `forward`: hands an operation to its sequencer
  * - `promise`, `accept`: the two phases of Paxos
  * - `write-back`: read repair
  * - `explain`: reads a key's replicas for an operator's diagnosis

@@ -103,9 +103,8 @@ interface Group<K> {
 const NO_FAILURES: readonly ReplicaFailure[] = [];
 
 /**
- * Groups the rounds of unrelated keys. When a coordinator or a sequencer (the replica that orders a key's writes)
- * starts the same phase for several keys in one tick, they run as one {@link SharedRound}. `K` is what is sent for a
- * key, and `T` a replica's response for it.
+ * Groups the rounds of unrelated keys. When a coordinator or a sequencer starts the same phase for several keys in one
+ * tick, they run as one {@link SharedRound}. `K` is what is sent for a key, and `T` a replica's response for it.
  *
  * Single requests (`Deadline.isolatedIn`) never wait for each other's quorums. They share a round only within one
  * bucket, because a replica refuses a whole message if one of its buckets has been removed.

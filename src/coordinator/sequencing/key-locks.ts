@@ -23,10 +23,7 @@ interface Lock {
   waiting: Set<() => void> | undefined;
 }
 
-/**
- * In-memory FIFO locks, with which a sequencer (the replica to which a coordinator forwards a write) runs one write of
- * a key at a time. The caller must limit the waiters.
- */
+/** Per-key FIFO locks. The caller must limit the waiters. */
 export class KeyLocks {
   readonly #clock: Clock;
   readonly #locks = new Map<string, Lock>();

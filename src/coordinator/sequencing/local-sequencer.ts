@@ -85,7 +85,7 @@ export class LocalSequencer implements Sequencer {
   readonly #strong: Combiner;
   readonly #proposer: Proposer;
   readonly #locks: KeyLocks;
-  /** Where requests wait for a transaction's intent, which is its lock on a key. */
+  /** Where requests wait for a transaction's intent. */
   readonly #intents: IntentQueues;
   readonly #log: OperationLog;
   /**
@@ -132,8 +132,8 @@ export class LocalSequencer implements Sequencer {
   }
 
   /**
-   * Whether every `siblings` version created by this node's actor, its identity in version vectors, is on its disk.
-   * Only then may the node keep that actor across a restart.
+   * Whether every `siblings` version created by this node's actor is on its disk. Only then may the node keep that
+   * actor across a restart.
    */
   get isTrusted(): boolean {
     return this.#siblings.isTrusted;

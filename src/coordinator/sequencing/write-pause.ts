@@ -17,8 +17,7 @@ const TTL_SHARE_MAX = 0.25;
 const WAIT_MS_MAX = 200;
 
 /**
- * Makes writes of `strong` keys wait at their sequencer, the replica to which a coordinator forwards them and which
- * proposes them. It has two independent switches:
+ * Makes writes of `strong` keys wait at their sequencer. It has two independent switches:
  *
  * - A pause (`start`, `end`) holds back new writes and transactions in all `strong` buckets for at most a second, so
  *   that a backup can find a state in which no transaction is half applied.

@@ -56,8 +56,7 @@ export class KeySession {
       const found = await read({ ...plan, r, readRepair: "blocking" }, modules);
       const { record } = found;
       // A quorum returns something older than the session has seen only if replicas have lost it. Then ask one more, up
-      // to all N. A missing record counts as a tombstone at the GC watermark, the timestamp up to which tombstones may
-      // have been collected.
+      // to all N. A missing record counts as a tombstone at the GC watermark.
       const isCurrentQuorum =
         r >= quorum &&
         !this.#session.hasSeenNewer(this.#key, record, modules.highestWatermark(plan.key));

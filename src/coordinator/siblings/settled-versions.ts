@@ -31,7 +31,7 @@ interface AcknowledgedWrite {
  * that every later timestamp query finds its write id.
  *
  * A write supersedes the versions in its causal context. A blind write has none, and supersedes all that it finds.
- * The sequencer is the replica that orders the key's writes, and each one has an instance of this class.
+ * Each sequencer has an instance of this class.
  *
  * Invariant: a write supersedes only settled versions (docs/design/017-write-ids.md). Otherwise a key can lose all of
  * its values:

@@ -53,15 +53,13 @@ interface RecordChange {
 }
 
 /**
- * Runs a `siblings` write on the key's sequencer, the replica to which the coordinator has forwarded it. It queries the
- * timestamp, adds the new version to the local record in place of those that the write supersedes, and replicates that
- * record.
+ * Runs a `siblings` write on the key's sequencer. It queries the timestamp, adds the new version to the local record in
+ * place of those that the write supersedes, and replicates that record.
  *
- * Invariant: a replica that has a version of this node's actor (its identity in version vectors) has, or has discarded,
- * every earlier version of the actor. A causal context covers all of an actor's versions up to a timestamp, so a client
- * that read B at 11 from a replica without A at 10 would discard A unseen. So the full record is always sent, and each
- * version is built on the record on the local disk. If that record may be missing a version of this actor, the node
- * first becomes a new actor.
+ * Invariant: a replica that has a version of this node's actor has, or has discarded, every earlier version of the
+ * actor. A causal context covers all of an actor's versions up to a timestamp, so a client that read B at 11 from a
+ * replica without A at 10 would discard A unseen. So the full record is always sent, and each version is built on the
+ * record on the local disk. If that record may be missing a version of this actor, the node first becomes a new actor.
  *
  * A client's retry, or a second forwarding, is another attempt of the same write, with the same write id. Attempts can
  * overlap, and each may create a version. The record then gets a mark that names the one that counts (`raiseBarrier`).

@@ -13,8 +13,8 @@ import { proposingOrder, queryOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
 /**
- * Coordinates a write of a `siblings` key: forwards it with the client's causal context to a sequencer, the replica
- * that creates the version. Versions that the client has not seen remain as siblings.
+ * Coordinates a write of a `siblings` key: forwards it with the client's causal context to a sequencer, which creates
+ * the version. Versions that the client has not seen remain as siblings.
  *
  * @throws KvError `context-invalid`, `context-required`; else as {@link forward}
  */

@@ -44,7 +44,7 @@ interface Group {
 
 /**
  * Combines the operations that wait for a `strong` key's lock at its proposer into one Paxos proposal, as group commit
- * does for a log. The proposer, or sequencer, is the replica to which a coordinator has forwarded the operation.
+ * does for a log.
  *
  * The first operation to arrive is the leader of a group (no Paxos role) and waits for the lock. Later ones join it
  * until it has the lock. One that does not fit leads a new group, which takes the joiners from then on. Nothing waits

@@ -15,8 +15,8 @@ import type { WritePlan } from "../rounds/replicate.ts";
 
 // Decides the content and the kind of lease of a `strong` key's next version, where they depend on the current one.
 //
-// A lease is a value's TTL, measured by timers on the replicas. `core/version/strong/lease.ts` explains its kinds:
-// `plain` is an ordinary TTL, `requested` is a lock that the client has asked for, and `inferred` may be a lock.
+// `core/version/strong/lease.ts` explains the kinds of lease: `plain` is an ordinary TTL, `requested` is a lock that
+// the client has asked for, and `inferred` may be a lock.
 
 /**
  * The kind of lease that a write gets if it has a TTL. Only a conditional write can take a lock. The client says that

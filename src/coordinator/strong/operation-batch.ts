@@ -21,7 +21,7 @@ export interface BatchModules extends Pick<WriteModules, "clock" | "telemetry" |
   readonly windowLimits: () => WindowLimits;
 }
 
-/** The next state of the register, which is the key's Paxos state. */
+/** The next state of the register. */
 export interface Applied {
   readonly registerValue: LwwRecord | undefined;
   /** Absent: they stay as they are. */

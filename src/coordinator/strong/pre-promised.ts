@@ -23,13 +23,13 @@ import type { BatchModules } from "./operation-batch.ts";
 /** Memory limit. Above it the oldest are evicted, which costs the next operation on their keys one more round. */
 const BYTES_MAX = 16 * 1024 * 1024;
 /**
- * A ballot is a timestamp and a proposer. "b + 1" adds one tick, so a chain of pre-promised ballots stays about as old
- * as the prepare phase that began it.
+ * "b + 1" adds one tick to a ballot's timestamp, so a chain of pre-promised ballots stays about as old as the prepare
+ * phase that began it.
  *
- * A register, the key's Paxos state, is garbage-collected once its version and its ballot are both old. A client's
- * write has a new timestamp, so its ballot's age does not matter. But the tombstone of an expired value, for example,
- * has an old one. With an old ballot too, it could be collected before the bucket's change feed has delivered it. So
- * where a proposal may store an old version, its ballot must be younger than this.
+ * A register is garbage-collected once its version and its ballot are both old. A client's write has a new timestamp,
+ * so its ballot's age does not matter. But the tombstone of an expired value, for example, has an old one. With an old
+ * ballot too, it could be collected before the bucket's change feed has delivered it. So where a proposal may store an
+ * old version, its ballot must be younger than this.
  */
 const AGE_MS_MAX = 60_000;
 

@@ -13,8 +13,8 @@ import type { LockState } from "../../core/version/strong/intent-list.ts";
 
 /**
  * The result of the Paxos prepare phase for a `strong` key, on which the accept phase builds the next value. A majority
- * has promised this ballot, and has accepted nothing newer than `registerValue`. The register is the key's Paxos state.
- * Besides the value, it lists the ids of the latest writes (`recent`), so that a retry is not applied twice.
+ * has promised this ballot, and has accepted nothing newer than `registerValue`. Besides the value, it lists the ids of
+ * the latest writes (`recent`), so that a retry is not applied twice.
  */
 export interface Prepared extends LockState {
   readonly ballot: Ballot;
@@ -23,8 +23,8 @@ export interface Prepared extends LockState {
   /** Only for a counter: its recent increments, encoded, by which a retried one is recognised. */
   readonly window: Uint8Array | undefined;
   /**
-   * The latest time at which the lease (the TTL) in `registerValue` ends; undefined if it has none, or that is unknown.
-   * It is on this node's monotonic clock that stops during a suspend (`awakeNow`).
+   * The latest time at which the lease in `registerValue` ends; undefined if it has none, or that is unknown. It is on
+   * this node's monotonic clock that stops during a suspend (`awakeNow`).
    */
   readonly leaseEndsAt: number | undefined;
   /** A majority has accepted `registerValue` under one ballot. */

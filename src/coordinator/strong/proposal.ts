@@ -62,13 +62,11 @@ export interface Decided {
 }
 
 /**
- * One CASPaxos change of a register, the Paxos state of a `strong` key, for a batch of client operations. `Proposer`
- * calls {@link prepare} and {@link decide} in turn, and repeats them while other proposers preempt it. A thrown error
- * says only why the proposal failed. {@link OperationBatch.failures} works out whether each client operation may still
- * have been applied.
+ * One CASPaxos change of a register for a batch of client operations. `Proposer` calls {@link prepare} and
+ * {@link decide} in turn, and repeats them while other proposers preempt it. A thrown error says only why the proposal
+ * failed. {@link OperationBatch.failures} works out whether each client operation may still have been applied.
  *
- * A proposal also expires values, because expiry is a write. A lease is a TTL that the replicas measure with timers. An
- * exclusive one serves a client as a lock, which is unrelated to a transaction's lock on the key.
+ * A proposal also expires values, because expiry is a write.
  *
  * Invariant: once a read or a write has found a value expired, no later one finds it live. Clocks differ, so if each
  * node judged by its own, n1 could report a lock as free while n2 still lets its holder renew it. Instead, the proposal
@@ -78,8 +76,8 @@ export interface Decided {
  * acceptors' monotonic timers, and is counted from when their promises arrived (`leaseEndsAt`): a delay can only make
  * the lease end later.
  *
- * Besides the value (`registerValue`), a register holds the locks and other `intents` of transactions, and the write
- * ids (idempotency keys) by which a retry is recognised. An id is in one of three places:
+ * Besides the value (`registerValue`), a register holds the `intents` of transactions, and the write ids by which a
+ * retry is recognised. An id is in one of three places:
  *
  * - `recent`, in the value: the key's last 16 writes.
  * - `window`: a counter's latest increments. A batch of increments lists them in `increments` instead of `writes`.

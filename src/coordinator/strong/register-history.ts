@@ -18,9 +18,9 @@ import type { ForwardPlan } from "../rounds/forward-plan.ts";
 
 /**
  * Tells a proposer whether a write of a `strong` key was applied before, if the register does not list its write id.
- * The register is the key's Paxos-replicated record, and lists only its last 16 writes. Each replica moves the ids that
- * leave the list (are evicted) into its write history (docs/design/017-write-ids.md). A `ForwardPlan` is one client
- * request, as it was forwarded to the proposer.
+ * The register lists only its last 16 writes. Each replica moves the ids that leave the list (are evicted) into its
+ * write history (docs/design/017-write-ids.md). A `ForwardPlan` is one client request, as it was forwarded to the
+ * proposer.
  *
  * Invariant: `absent` means that no attempt of the write is among the register's ancestors. The proposer then applies
  * it. Suppose that a retry of PUT A was acknowledged, 16 other writes followed, and the first attempt arrives only now.

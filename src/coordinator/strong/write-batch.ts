@@ -71,9 +71,9 @@ interface Member extends BatchMember {
  */
 export class WriteBatch implements OperationBatch {
   /**
-   * The class of the accept request. A nearly full disk and a read-only mirror (the copy of another cluster's bucket)
-   * refuse `client`, but not `repair`. It is `client` whenever a write is applied, so that a mirror refuses deletes
-   * too. A full disk still takes deletes and leases, which it recognises by the record.
+   * The class of the accept request. A nearly full disk and a read-only mirror refuse `client`, but not `repair`. It is
+   * `client` whenever a write is applied, so that a mirror refuses deletes too. A full disk still takes deletes and
+   * leases, which it recognises by the record.
    */
   purpose: WritePurpose;
   readonly preparePurpose: WritePurpose;

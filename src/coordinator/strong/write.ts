@@ -19,8 +19,8 @@ import { KeySession } from "../sessions/key-session.ts";
 import { assert } from "../../core/assert.ts";
 
 /**
- * Coordinates a write of a `strong` key: forwards it to the key's proposer (its sequencer), which checks the condition
- * and writes in one Paxos proposal, and turns the response into the client's result or error.
+ * Coordinates a write of a `strong` key: forwards it to the key's proposer, which checks the condition and writes in
+ * one Paxos proposal, and turns the response into the client's result or error.
  *
  * @throws KvError `write-id-reused` from the proposer, and as {@link forward} and {@link writeResultOf}
  */

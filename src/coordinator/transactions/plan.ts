@@ -25,9 +25,9 @@ export interface TransactionPlan extends StepScope {
   /** In lock order: highest N first, then by key. */
   readonly participants: readonly Participant[];
   /**
-   * The lowest written key; undefined if nothing is written. It remembers the transaction's write id (the idempotency
-   * key, in `write.identity`), and locking it looks that id up, so a retry cannot commit a second time. The primary
-   * cannot do this: it may be only checked, and each attempt may choose another.
+   * The lowest written key; undefined if nothing is written. It remembers the transaction's write id
+   * (`write.identity`), and locking it looks that id up, so a retry cannot commit a second time. The primary cannot do
+   * this: it may be only checked, and each attempt may choose another.
    */
   readonly anchor: Participant | undefined;
   /** The hash of all operations, which tells a retry from another use of the write id. */

@@ -104,8 +104,7 @@ function asUnknown(error: unknown): unknown {
 }
 
 /**
- * Before any commit step, a step with an unknown outcome has at most placed an intent (a lock), which cannot commit by
- * itself.
+ * Before any commit step, a step with an unknown outcome has at most placed an intent, which cannot commit by itself.
  */
 function asNotApplied(error: unknown): unknown {
   if (!(error instanceof KvError) || error.outcome !== "unknown") return error;
@@ -212,7 +211,7 @@ async function finishEarlierCommit(plan: TransactionPlan, modules: StepModules):
     await awaitAll(
       written.map(async ({ key }) => {
         const { intent } = await runStep({ key, step: { kind: "query" } }, plan, modules);
-        // The key's lock (intent) may still hold the new version, which releasing it applies.
+        // The key's intent may still hold the new version, which releasing it applies.
         if (mayHideWrite(intent)) await releaseIfEnded(key, intent, plan, modules);
       }),
     );

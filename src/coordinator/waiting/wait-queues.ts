@@ -21,7 +21,7 @@ const CANNOT_PROPOSE = { kind: "refused", reason: "not-minted" } as const;
 
 export interface WaitQueuesModules extends ClusterModules {
   readonly replicas: Pick<Replicas, "of" | "self">;
-  /** The longest that the version's lease (its TTL) can still last, by a monotonic clock; undefined if unknown. */
+  /** The longest that the version's lease can still last, by a monotonic clock; undefined if unknown. */
   readonly leaseLeftMs: (key: RecordKey, version: Version) => number | undefined;
 }
 
@@ -37,9 +37,8 @@ interface Entry {
 
 /**
  * Queues the writes with `wait`, which wait for a `strong` key to have no value, as for a lock. It runs on the key's
- * proposer, the replica that runs Paxos for it. There is one `WaitQueue` for each key with waiters, and this class
- * tells it the key's state whenever the local replica's record changes. That replica also sees the writes that other
- * nodes propose.
+ * proposer. There is one `WaitQueue` for each key with waiters, and this class tells it the key's state whenever the
+ * local replica's record changes. That replica also sees the writes that other nodes propose.
  *
  * When the key looks free, the queue gives a waiter its turn: a signal to its coordinator to try the write now. The
  * local record may be out of date, so only that write decides who gets the key.

@@ -36,7 +36,7 @@ export class ListedSizes {
   }
 }
 
-/** Identifies a key with its values. A timestamp and an actor (the writer) name a version. Tombstones are skipped. */
+/** Identifies a key with its values. A timestamp and an actor name a version. Tombstones are skipped. */
 function idOf(key: Key, versions: readonly Version[]): string {
   const dots = versions.flatMap(({ actor, content, timestamp }) =>
     content ? `${timestamp}@${actor}` : [],

@@ -8,7 +8,7 @@ import { EMPTY_BYTES } from "../encoding/bytes.ts";
 import type { KnownWrite, RecentWrites } from "../version/recent-writes.ts";
 import { Tally, type QuorumSize, type Verdict } from "./tally.ts";
 
-/** A replica that already has this write's id (idempotency key), because another attempt of the write reached it. */
+/** A replica that already has this write's id, because another attempt of the write reached it. */
 export interface Witness {
   readonly node: NodeId;
   readonly write: KnownWrite;
@@ -78,10 +78,7 @@ export class QueryQuorum {
     return this.#responses.every(({ newest }) => newest === this.#newest);
   }
 
-  /**
-   * Whether every responding replica stores each of these versions, or has seen it superseded. A context is a version
-   * vector: the highest timestamp of each actor (writer).
-   */
+  /** Whether every responding replica stores each of these versions, or has seen it superseded. */
   isSeenByAll(context: CausalContext): boolean {
     for (const [actor, timestamp] of context) {
       if (this.#responses.some(({ seen }) => (seen?.get(actor) ?? NO_TIMESTAMP) < timestamp))
