@@ -1,3 +1,4 @@
+import { assert } from "../../core/assert.ts";
 import type { Config } from "../../core/config/config.ts";
 import { KvError, type Outcome } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
@@ -48,6 +49,7 @@ export class RunningOperations {
   }
 
   end(cohort: Cohort): void {
+    assert(cohort.count > 0, "an operation ends only once");
     cohort.count -= 1;
   }
 

@@ -1,3 +1,4 @@
+import { assert } from "../../core/assert.ts";
 import { logQuorumSize } from "../../core/buckets/quorum-sizes.ts";
 import { equalBytes, latin1Text } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
@@ -100,8 +101,8 @@ function candidateOf(
     const record = stored?.get(node);
     return record !== undefined && equalBytes(record.bytes, keyed.record.bytes);
   });
-  // At least a majority.
   const witnessesNeeded = logQuorumSize(replicas);
+  assert(2 * witnessesNeeded > replicas.n, "only a majority proves that a record was delivered");
   const name = latin1Text(keyOfRecordKey(keyed.key));
   return { keyed, name, partition, witnesses, witnessesNeeded };
 }

@@ -1,3 +1,4 @@
+import { assert } from "../../core/assert.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
 import { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
@@ -45,6 +46,7 @@ export async function confirmKnown(
   { witnesses, attempt: announced }: KnownWrite,
   modules: RoundModules,
 ): Promise<Written> {
+  assert(witnesses.length > 0, "a replica has reported the write id");
   const { writeId, contentHash } = plan.identity;
   // If the id has left the record's recent writes but is still on a sibling, the replica hashes that sibling instead.
   // That hash omits the TTL, because a version stores only its expiry.

@@ -1,3 +1,4 @@
+import { assert } from "../../core/assert.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 
 /**
@@ -73,8 +74,9 @@ export class KeyLocks {
     });
   }
 
-  #release(id: string, { waiting }: Lock): void {
-    const next = waiting?.values().next().value;
+  #release(id: string, lock: Lock): void {
+    assert(this.#locks.get(id) === lock, "only a held lock is released");
+    const next = lock.waiting?.values().next().value;
     if (next === undefined) this.#locks.delete(id);
     else next();
   }

@@ -1,3 +1,4 @@
+import { assert } from "../../core/assert.ts";
 import { acceptorsNeeded } from "../../core/buckets/quorum-sizes.ts";
 import type { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
@@ -123,6 +124,7 @@ export class Proposal {
     const { clock, timestamps } = this.#modules;
     this.#assigned = await assignTimestamp(this.#plan, timestamps);
     const ballot = this.#ballotAbove(last?.record.promised ?? NO_BALLOT, this.#assigned.timestamp);
+    assert(ballot > this.#preemptedBy, "a new ballot exceeds the one that preempted the last");
     const { key } = this.#plan;
     const purpose = this.#batch.preparePurpose ?? this.#batch.purpose;
     const lookedUp = writesToLookUp(this.#batch);

@@ -1,3 +1,4 @@
+import { assert } from "../../core/assert.ts";
 import { KvError, type ErrorData } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
@@ -51,6 +52,10 @@ export async function runTransaction(
   modules: RunModules,
   whileLocked?: () => Promise<void>,
 ): Promise<Committed> {
+  assert(
+    plan.anchor?.write !== undefined || plan.participants.every(({ write }) => write === undefined),
+    "a transaction that writes remembers its write id on a written key",
+  );
   let mayHaveCommitted = false;
   let releaseMs = 0;
   const setbacks: Setback[] = [];
