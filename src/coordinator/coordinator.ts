@@ -286,9 +286,9 @@ export class Coordinator implements Operations {
       const read = { request, target, r: quorum, deadline };
       return await (isShared ? this.#sharedReads.read(read) : protocol.read(read, modules));
     }
-      const shared = isShared ? this.#sharedPhases : undefined;
-      const write = { request, content: request.content, target, w: quorum, deadline, shared };
-      return await protocol.write(write, modules);
+    const shared = isShared ? this.#sharedPhases : undefined;
+    const write = { request, content: request.content, target, w: quorum, deadline, shared };
+    return await protocol.write(write, modules);
   }
 
   /** Checks a put before its value is uploaded. It reserves nothing, and `write` repeats the checks. */

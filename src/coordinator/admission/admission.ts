@@ -8,7 +8,12 @@ import type { ClusterModules } from "../../ports/base-modules.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Traced } from "../../ports/operations.ts";
 import { Deadline } from "../rounds/deadline.ts";
-import { type AdmissionRequest, type ConfigWaits, type GuardModules, checkLease } from "./config-guard.ts";
+import {
+  type AdmissionRequest,
+  type ConfigWaits,
+  type GuardModules,
+  checkLease,
+} from "./config-guard.ts";
 import { OperationLog, type OperationLogOptions } from "./operation-log.ts";
 import { OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
 import type { Cohort } from "./running-operations.ts";
@@ -126,7 +131,9 @@ export class Admission implements ConfigWaits {
     const { awaitLease, caughtUp, clusterConfig } = this.#modules;
     // The other site of a mirror may have been promoted while this node had no lease. `caughtUp` waits for that check.
     const wait = awaitLease(outcome, until)?.then(() =>
-      request && clusterConfig().mirrors?.has(request.bucket) ? caughtUp(outcome, until, request) : undefined,
+      request && clusterConfig().mirrors?.has(request.bucket)
+        ? caughtUp(outcome, until, request)
+        : undefined,
     );
     return this.#counted(wait, request);
   }
@@ -273,8 +280,10 @@ export class Admission implements ConfigWaits {
     // A write that fails here has already reached its replicas, so its outcome is unknown.
     const outcome = WRITING.has(op) ? "unknown" : refused;
     const hasSuccess = keys === undefined || keys.errors.length !== keys.count;
-    const leaseWait = needsLease && hasSuccess
-      ? checkLease({ version: cohort.version, outcome, until: deadline.endsAt }, this.#modules) : undefined;
+    const leaseWait =
+      needsLease && hasSuccess
+        ? checkLease({ version: cohort.version, outcome, until: deadline.endsAt }, this.#modules)
+        : undefined;
     if (leaseWait === undefined) this.#endUnlessOvertaken(admitted, outcome);
     return leaseWait?.then(this.#endUnlessOvertaken.bind(this, admitted, outcome));
   }

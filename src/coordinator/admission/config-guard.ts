@@ -38,7 +38,11 @@ export interface ConfigWaits {
    * @returns undefined if the lease is valid
    * @throws KvError `starting-or-draining` with this outcome if the lease is not renewed by `until`
    */
-  readonly awaitLease: (outcome: Outcome, until: Instant, request?: AdmissionRequest) => Promise<void> | undefined;
+  readonly awaitLease: (
+    outcome: Outcome,
+    until: Instant,
+    request?: AdmissionRequest,
+  ) => Promise<void> | undefined;
 }
 
 /** Identifies a request before its bucket has been looked up. */
@@ -83,7 +87,10 @@ export async function runGuarded<T>(
 }
 
 /** Steps 1 and 2. */
-export async function confirmConfig({ outcome, until, request }: Guarded, waits: ConfigWaits): Promise<void> {
+export async function confirmConfig(
+  { outcome, until, request }: Guarded,
+  waits: ConfigWaits,
+): Promise<void> {
   await waits.caughtUp(outcome, until, request);
   const leaseWait = waits.awaitLease(outcome, until, request);
   if (leaseWait !== undefined) await leaseWait;

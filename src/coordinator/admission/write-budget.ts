@@ -66,7 +66,10 @@ export class WriteBudget {
     return { claim, timeoutMs, begunAt: this.#clock.now() };
   }
 
-  release({ claim, begunAt }: BudgetReservation, { hasSucceeded }: { readonly hasSucceeded: boolean }): void {
+  release(
+    { claim, begunAt }: BudgetReservation,
+    { hasSucceeded }: { readonly hasSucceeded: boolean },
+  ): void {
     this.#adapt(claim.size, { begunAt, hasSucceeded });
     this.#queue.release(claim);
   }

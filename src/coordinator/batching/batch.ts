@@ -88,7 +88,8 @@ export class Batch {
     const { first, needsLease, op } = group;
     // A group cannot wait before it starts, but single operations can.
     const wanted = { op, bucket: first.item.bucket, needsLease };
-    if (!isConfigConfirmed(wanted, this.#deadline, this.#modules)) return this.#startUngrouped(group.keys);
+    if (!isConfigConfirmed(wanted, this.#deadline, this.#modules))
+      return this.#startUngrouped(group.keys);
     const { mode } = first.target.properties;
     const keys: AdmittedKeys = { count: group.keys.length, errors: [] };
     // The indexes of the keys that have left the group to run as single operations.
@@ -111,7 +112,17 @@ export class Batch {
     let failure: KvError | undefined;
     try {
       if (request.kind === "write") checkNotAbandoned({ arrival: request.arrival });
-      const facts = { op, mode, key: undefined, keys, request, timeoutMs, begun, refused, needsLease } as const;
+      const facts = {
+        op,
+        mode,
+        key: undefined,
+        keys,
+        request,
+        timeoutMs,
+        begun,
+        refused,
+        needsLease,
+      } as const;
       await admission.run(facts, async (deadline) => {
         await rounds(group, { deadline, settle, runAsSingle }, this.#modules);
       });

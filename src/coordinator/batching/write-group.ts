@@ -74,7 +74,10 @@ export async function writeGroup(
   const quorums: SubgroupQuery[] = [];
   for (const keys of subgroups.values()) {
     const { extra, preferenceList, replicas } = keys[0].target;
-    const size = querySizeOf({ n: replicas.n, r: replicas.r, w, extra }, queryOrder(costs, preferenceList));
+    const size = querySizeOf(
+      { n: replicas.n, r: replicas.r, w, extra },
+      queryOrder(costs, preferenceList),
+    );
     const writes: KeyWrite[] = [];
     for (const grouped of keys) {
       const { item: request, target } = grouped;

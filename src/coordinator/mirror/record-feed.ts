@@ -35,8 +35,7 @@ const RESPONSE_RECORDS_MAX = 8_000;
 const RESPONSE_MS_MAX = 500;
 const PAGE_TIMEOUT_MS = 4_000;
 
-export interface RecordFeedModules
-  extends ChangesModules, GuardModules {
+export interface RecordFeedModules extends ChangesModules, GuardModules {
   readonly changeFeed: Pick<ChangeFeed, "resume">;
   readonly scan: ScanMember;
 }

@@ -50,8 +50,7 @@ const NO_REQUEST = {
   action: "repair",
 } as const;
 
-interface RecordWriterModules
-  extends RoundModules, GuardModules {
+interface RecordWriterModules extends RoundModules, GuardModules {
   /** The timestamp up to which version vectors may be pruned: `TombstoneGc.pruningWatermark`. */
   readonly pruningWatermark: () => HlcTimestamp | undefined;
   readonly sequencer: {

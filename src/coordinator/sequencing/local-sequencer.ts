@@ -51,7 +51,11 @@ const LEFT_SHARE_MIN = 0.25;
 const KEY_BUSY = "is still busy with earlier writes of the key";
 
 interface LocalSequencerModules
-  extends GuardModules, SiblingsSequencerModules, ProposerModules, Pick<WaitQueuesModules, "leaseLeftMs"> {
+  extends
+    GuardModules,
+    SiblingsSequencerModules,
+    ProposerModules,
+    Pick<WaitQueuesModules, "leaseLeftMs"> {
   /** @throws KvError `clock-unsafe` if this node's clock is too far from those of the members */
   readonly checkClock: () => void;
   /** Whether the local disk would accept such a version. */

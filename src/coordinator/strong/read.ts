@@ -67,7 +67,10 @@ export function readFrom(
   { timestamps }: ProtocolModules,
 ): ReadResult | undefined {
   const { preferenceList, replicas } = target;
-  const quorum = new RegisterQuorum({ replicas: preferenceList, needed: acceptorsNeeded(replicas) });
+  const quorum = new RegisterQuorum({
+    replicas: preferenceList,
+    needed: acceptorsNeeded(replicas),
+  });
   for (const { node, response } of replies) quorum.add(node, quorum.classify(response));
   if (quorum.verdict() !== "met" || needsProposal(quorum, target, timestamps)) return undefined;
   const { record, acked } = quorum.decided;

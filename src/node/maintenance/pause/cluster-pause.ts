@@ -1,5 +1,9 @@
 import type { AdmissionModules } from "../../../coordinator/admission/admission.ts";
-import { type ConfigWaits, checkLease, confirmConfig } from "../../../coordinator/admission/config-guard.ts";
+import {
+  type ConfigWaits,
+  checkLease,
+  confirmConfig,
+} from "../../../coordinator/admission/config-guard.ts";
 import { uncoveredPartitions } from "../../../core/changes/coverage.ts";
 import { EMPTY_BYTES, utf8 } from "../../../core/encoding/bytes.ts";
 import { KvError } from "../../../core/errors.ts";

@@ -2,8 +2,15 @@
 // the renewal. It may still succeed only if it is at most one configuration version behind.
 
 import { expect, test } from "vitest";
-import { Admission, type AdmissionModules } from "../../../../src/coordinator/admission/admission.ts";
-import { checkLease, isConfigConfirmed, runGuarded } from "../../../../src/coordinator/admission/config-guard.ts";
+import {
+  Admission,
+  type AdmissionModules,
+} from "../../../../src/coordinator/admission/admission.ts";
+import {
+  checkLease,
+  isConfigConfirmed,
+  runGuarded,
+} from "../../../../src/coordinator/admission/config-guard.ts";
 import { RunningOperations } from "../../../../src/coordinator/admission/running-operations.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
@@ -29,8 +36,22 @@ test("an operation fails after a process pause if the cluster configuration adva
 });
 
 const GUARDED = { outcome: "unknown", until: 100 } as const;
-const OPTIONS = { operationsMax: 1, requestTimeoutMs: 100, requestTimeoutMaxMs: 100, slowOperationMs: 100 };
-const FACTS = { op: "write", mode: "lww", key: undefined, request: { bucket: DEFAULT_BUCKET }, timeoutMs: undefined, begun: 0, refused: "not-applied", needsLease: true } as const;
+const OPTIONS = {
+  operationsMax: 1,
+  requestTimeoutMs: 100,
+  requestTimeoutMaxMs: 100,
+  slowOperationMs: 100,
+};
+const FACTS = {
+  op: "write",
+  mode: "lww",
+  key: undefined,
+  request: { bucket: DEFAULT_BUCKET },
+  timeoutMs: undefined,
+  begun: 0,
+  refused: "not-applied",
+  needsLease: true,
+} as const;
 
 /** A node at configuration version 1 that must wait at each step, and receives a new version in each wait. */
 function laggingNode() {
@@ -72,7 +93,9 @@ test("guarded work holds a rebalance back until it ends, even if the recheck fai
 test.each(["caughtUp", "awaitLease"])("no work starts if %s fails", async (wait) => {
   const { modules } = laggingNode();
   const failing = { ...modules, [wait]: () => Promise.reject(new Error("too late")) };
-  await expect(runGuarded(GUARDED, failing, () => expect.unreachable())).rejects.toThrow("too late");
+  await expect(runGuarded(GUARDED, failing, () => expect.unreachable())).rejects.toThrow(
+    "too late",
+  );
 });
 
 test("a missing lease stops only a group that needs it, but a newer configuration stops any", () => {
@@ -84,8 +107,10 @@ test("a missing lease stops only a group that needs it, but a newer configuratio
   expect(isConfigConfirmed(group, 0, modules)).toBe(false);
 });
 
-test.each([["read", "not-applied"], ["write", "unknown"]] as const)(
-  "a client's %s that fails the recheck has the outcome %s", async (op, outcome) => {
+test.each([
+  ["read", "not-applied"],
+  ["write", "unknown"],
+] as const)("a client's %s that fails the recheck has the outcome %s", async (op, outcome) => {
   const { modules, advance } = laggingNode();
   const admission = new Admission(OPTIONS, modules);
   const result = admission.run({ ...FACTS, op }, () => advance("work"));

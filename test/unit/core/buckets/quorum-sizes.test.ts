@@ -4,9 +4,22 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { majority } from "../../../../src/core/buckets/bucket.ts";
-import { acceptorsNeeded, barrierNeeded, holdersNeeded, logsNeeded, peersNeeded, querySizeOf, readsNeeded, writesNeeded } from "../../../../src/core/buckets/quorum-sizes.ts";
+import {
+  acceptorsNeeded,
+  barrierNeeded,
+  holdersNeeded,
+  logsNeeded,
+  peersNeeded,
+  querySizeOf,
+  readsNeeded,
+  writesNeeded,
+} from "../../../../src/core/buckets/quorum-sizes.ts";
 import { parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
-import { movingReplicaSet, replicaSet, type ReplicaSet } from "../../../../src/core/layout/replica-set.ts";
+import {
+  movingReplicaSet,
+  replicaSet,
+  type ReplicaSet,
+} from "../../../../src/core/layout/replica-set.ts";
 
 type Needed = (set: ReplicaSet) => number;
 
@@ -90,7 +103,9 @@ function quorums(needed: Needed, set: ReplicaSet): NodeId[][] {
 
 function subsets(list: readonly NodeId[], size: number): NodeId[][] {
   if (size === 0) return [[]];
-  return list.flatMap((node, at) => subsets(list.slice(at + 1), size - 1).map((rest) => rest.concat(node)));
+  return list.flatMap((node, at) =>
+    subsets(list.slice(at + 1), size - 1).map((rest) => rest.concat(node)),
+  );
 }
 
 function intersect(some: readonly NodeId[][], others: readonly NodeId[][]): boolean {

@@ -4,7 +4,11 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { newBucket } from "../../../../src/core/buckets/bucket-properties.ts";
-import { queryQuorumMin, queryQuorumSize, writeBackQuorumSize } from "../../../../src/core/buckets/quorum-sizes.ts";
+import {
+  queryQuorumMin,
+  queryQuorumSize,
+  writeBackQuorumSize,
+} from "../../../../src/core/buckets/quorum-sizes.ts";
 import { parseBucketName, parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
 import { Layout } from "../../../../src/core/layout/layout.ts";
 import type { Member } from "../../../../src/core/layout/member.ts";

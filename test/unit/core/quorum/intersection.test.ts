@@ -2,7 +2,11 @@
 // returns. R' and W' are the quorum sizes of another request.
 
 import { describe, expect, test } from "vitest";
-import { queryQuorumMin, queryQuorumSize, writeBackQuorumSize } from "../../../../src/core/buckets/quorum-sizes.ts";
+import {
+  queryQuorumMin,
+  queryQuorumSize,
+  writeBackQuorumSize,
+} from "../../../../src/core/buckets/quorum-sizes.ts";
 
 const N_MAX = 7;
 
