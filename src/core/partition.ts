@@ -7,12 +7,12 @@ export function partitionOf(hash: number): number {
 }
 
 /** One of `count` disjoint parts of a listing, which can be read concurrently. */
-export interface ListSegment {
+export interface ListShard {
   /** From 0. */
   readonly index: number;
   readonly count: number;
 }
 
-export function isInSegment(partition: number, segment: ListSegment | undefined): boolean {
-  return segment === undefined || partition % segment.count === segment.index;
+export function isInShard(partition: number, shard: ListShard | undefined): boolean {
+  return shard === undefined || partition % shard.count === shard.index;
 }

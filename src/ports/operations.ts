@@ -12,7 +12,7 @@ import type { Content, Version, VersionIdentity } from "../core/version/version.
 import type { Span } from "./tracing.ts";
 import type { ListedMetadata } from "../core/listing/listed-metadata.ts";
 import type { Instant } from "./clock.ts";
-import type { ListSegment } from "../core/partition.ts";
+import type { ListShard } from "../core/partition.ts";
 
 // The interface between a front end, such as the HTTP API, and the coordinator: `Operations`, at the end of this file, and
 // before it the request and the result of each operation.
@@ -170,7 +170,7 @@ export interface ListRequest extends Traced, KeySelection {
   readonly bucket: BucketName;
   /** From an earlier page of the same bucket, prefix and direction; undefined: the first page. */
   readonly cursor: string | undefined;
-  readonly segment?: ListSegment | undefined;
+  readonly segment?: ListShard | undefined;
   /** The maximum number of keys in one page, up to {@link LIST_LIMIT_MAX}. */
   readonly limit: number;
   /** R. Defaults to the bucket's. */

@@ -8,7 +8,7 @@ import { agreedRecord } from "../../core/listing/listed-values.ts";
 import { LIST_ENTRIES_MAX, mergePages } from "../../core/listing/merge-pages.ts";
 import { replicaGroups, type ReplicaGroup } from "../../core/listing/replica-groups.ts";
 import { hidesExpiredLease, type Mirror } from "../../core/mirror/mirror.ts";
-import { isInSegment, type ListSegment } from "../../core/partition.ts";
+import { isInShard, type ListShard } from "../../core/partition.ts";
 import { recordKey } from "../../core/record-key.ts";
 import { merge } from "../../core/version/merge.ts";
 import type { KvRecord } from "../../core/version/record.ts";
@@ -38,8 +38,8 @@ interface ListPlan extends Omit<GroupPlan, "aliveAt" | "extra" | "r" | "warmsCac
   readonly limit: number;
   /** Set for a range read: the only partition that has keys of the range. */
   readonly partition?: number | undefined;
-  /** A subset of the partitions, so that a client can list several concurrently. Unrelated to `partitionSegments`. */
-  readonly segment?: ListSegment | undefined;
+  /** A subset of the partitions, so that a client can list several concurrently. */
+  readonly shard?: ListShard | undefined;
   readonly replicasOf: (partition: number) => ReplicaSet;
   readonly rOf: (replicas: ReplicaSet) => number;
   /** Values expired at this timestamp are not listed, regardless of the replicas' clocks. */
@@ -92,9 +92,9 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
   // Replicas may omit the keys that are deleted or expired at this time.
   const aliveAt = modules.timestamps.reading();
   const { range, deadline, sizes, withValues, replicasOf, rOf } = plan;
-  // A client that lists a segment without values is about to work on each key, as a delete by prefix does. So the
+  // A client that lists a shard without values is about to work on each key, as a delete by prefix does. So the
   // replicas cache the records that they list.
-  const warmsCache = plan.segment !== undefined && withValues !== true;
+  const warmsCache = plan.shard !== undefined && withValues !== true;
   const groups = groupsOf(plan).map((group) => {
     // All partitions of a group have the same replicas, so any one stands for them.
     const replicas = replicasOf(group.partitions[0] ?? 0);
@@ -106,7 +106,7 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
   });
   const halfway = (clock.now() + plan.deadline.at) / 2;
   const page = new Page(plan, modules.timestamps);
-  // This is a range read, and its only partition is outside the requested segment.
+  // This is a range read, and its only partition is outside the requested shard.
   if (groups.length === 0) return Object.assign(page, { acked: 0 });
   for (let rounds = 1; ; rounds++) {
     // With partition keys, a first round that did not fill the page suggests a long run of keys in one group.
@@ -119,7 +119,7 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
   }
 }
 
-function groupsOf({ partition, segment, replicasOf }: ListPlan): readonly ReplicaGroup[] {
+function groupsOf({ partition, shard, replicasOf }: ListPlan): readonly ReplicaGroup[] {
   const groups =
     partition === undefined
       ? replicaGroups(
@@ -127,11 +127,11 @@ function groupsOf({ partition, segment, replicasOf }: ListPlan): readonly Replic
           (one) => replicasOf(one).n,
         )
       : [{ replicas: replicasOf(partition).list, partitions: [partition] }];
-  if (segment === undefined) return groups;
+  if (shard === undefined) return groups;
   return groups
     .map(({ replicas, partitions }) => ({
       replicas,
-      partitions: partitions.filter((one) => isInSegment(one, segment)),
+      partitions: partitions.filter((one) => isInShard(one, shard)),
     }))
     .filter(({ partitions }) => partitions.length > 0);
 }

@@ -127,8 +127,7 @@ export class Listings {
       const plan = {
         range,
         partition,
-        // One of several disjoint parts of a listing that a client reads in parallel; unrelated to path segments.
-        segment: request.segment,
+        shard: request.segment,
         limit,
         replicasOf,
         rOf,

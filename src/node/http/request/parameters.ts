@@ -9,7 +9,7 @@ import { LIST_LIMIT_MAX, type QuorumChoice } from "../../../ports/operations.ts"
 import { queryBytes } from "./target.ts";
 import type { RequestHead } from "./request-head.ts";
 import { isKeyOperation, KEY_OPERATIONS, type KeyOperation } from "../../../core/key-operations.ts";
-import { PARTITION_COUNT, type ListSegment } from "../../../core/partition.ts";
+import { PARTITION_COUNT, type ListShard } from "../../../core/partition.ts";
 
 // Parses the query parameters and the KV-* headers of all routes. Each kind of request has a list of the parameters
 // that it takes, and any other is rejected, so that a misspelt one is never silently ignored.
@@ -42,7 +42,7 @@ export interface Parameters {
   /** The key prefix, as bytes. */
   readonly prefix: Uint8Array | undefined;
   /** For a listing: one of several disjoint parts of the bucket, so that clients can list them in parallel. */
-  readonly segment?: ListSegment | undefined;
+  readonly segment?: ListShard | undefined;
   /** For a listing: like `start`, but only for the first page of an ascending listing. */
   readonly from: Key | undefined;
   /** For a listing: its inclusive lower and exclusive upper bound. Clients repeat them with each cursor. */
@@ -190,7 +190,7 @@ function parametersOf(query: string, kind: RequestKind): Parameters {
     start: parseBound("start", values.get("start")),
     end: parseBound("end", values.get("end")),
     reverse: parseSwitch("reverse", values.get("reverse")),
-    segment: parseSegment(values.get("segment")),
+    segment: parseShard(values.get("segment")),
     limit: parseLimit(values.get("limit")),
     cursor: values.get("cursor"),
     after: values.get("after"),
@@ -356,7 +356,7 @@ function parseLimit(text: string | undefined): number | undefined {
   );
 }
 
-function parseSegment(text: string | undefined): ListSegment | undefined {
+function parseShard(text: string | undefined): ListShard | undefined {
   if (text === undefined) return undefined;
   // The slash may be percent-encoded. Without a match both numbers are NaN, which fails the comparisons.
   const [, index = NaN, count = NaN] =
