@@ -89,15 +89,15 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "upgrade-incomplete": {
     title: "The upgrade is not finalised",
-    doc: "Finalisation rules out a rollback, so it requires that all members are connected and run the new release, and that no rebalance is in progress. The detail says what is missing. Until finalisation, the cluster rejects changes that the previous release does not support. For example, plans need 0.3.0, change feeds need 0.4.0, and transactions need 0.8.0. `kv upgrade status` shows the progress.",
+    doc: "The request needs a finalised upgrade, or the upgrade cannot be finalised yet: all members must be connected and run the new release, with no rebalance in progress. `kv upgrade status` shows what is missing.",
   },
   "bucket-exists": {
     title: "The bucket exists with different properties",
-    doc: "`kv bucket create` (`If-None-Match: *`) does not change an existing bucket: use `kv bucket set`. `mode` and `partitionSegments` never change, and `n` not until the upgrade to release 0.3.0 is finalised: omit them, or choose another name. A delayed change also gets this error if its bucket may have been removed and created again since it was sent; repeat it only if it is meant for the new bucket.",
+    doc: "Use `kv bucket set` to change an existing bucket. `mode` and `partitionSegments` never change: omit them, or choose another name. A delayed change also gets this error if the bucket may have been created again since; repeat it only if it is meant for the new bucket.",
   },
   "bucket-removed": {
     title: "The bucket was removed",
-    doc: "The name of a removed bucket is reserved until every member has deleted its keys. That takes seconds, unless the bucket was large, a member is down, or the upgrade to release 0.8.0 is not finalised. The detail says what is missing. Retry later, or choose another name. To empty a bucket and keep its name, use `kv del --all`.",
+    doc: "The name is reserved until every member has deleted the bucket's keys, normally for seconds. The detail says what is missing. Retry later, or choose another name.",
   },
   "bucket-read-only": {
     title: "The bucket is a read-only mirror",
@@ -181,7 +181,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "cursor-too-old": {
     title: "The change feed cannot resume from this cursor",
-    doc: "The subscriber was disconnected for longer than tombstones are kept (`deletesKeptSeconds`, default seven days), less a minute and the age of the GC watermark; the bucket's change feed was interrupted; every data directory was replaced; or another cluster issued the cursor, for example before a rebuild from a backup or a forced failover. Discard your copy of the bucket and subscribe without a cursor, which starts with an initial snapshot of all keys.",
+    doc: "Discard your copy of the bucket and subscribe without a cursor. A cursor expires after slightly less than `deletesKeptSeconds` (seven days by default), when the feed is turned off or that property is raised, and after a rebuild of the cluster or a forced failover.",
   },
   "session-invalid": {
     title: "The session does not belong to this cluster",
@@ -193,7 +193,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "context-too-large": {
     title: "The key was written by too many actors",
-    doc: "The key's version vector would have more than 16,384 actors. Each crash of a node can add one, and tombstone garbage collection prunes them. The key accepts writes again once that advances, which needs all members, the bucket's mirror and a finalised upgrade: see `kv status`. A node of release 0.7.0 or earlier has a limit of about 150.",
+    doc: "The key's version vector would have more than 16,384 actors. The key accepts writes again once tombstone garbage collection has pruned them. `kv status` shows what holds that back.",
   },
   "too-many-siblings": {
     title: "Too many siblings for one key",
@@ -245,7 +245,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "members-missing": {
     title: "The change cannot be completed yet",
-    doc: "Changing buckets or members requires a majority of the members; it requires all of them in a two-node cluster and until the upgrade to release 0.3.0 is finalised. The detail gives the cause, for example: members did not respond or have no disk space, or the previous change is not yet in effect. Nothing was changed. Start the members that are down, free space on full disks, or wait; then retry. `kv status` shows which applies. Replace a permanently lost member with a node that has the same id and an empty data directory.",
+    doc: "Changing buckets or members needs a majority of the members, and the previous change must be in effect. Nothing was changed. Start the members that are down, free space on full disks, or wait; then retry. `kv status` shows which applies.",
   },
   "change-unknown": {
     title: "The change is not confirmed yet",
@@ -273,7 +273,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "quota-exceeded": {
     title: "The bucket has reached its size quota",
-    doc: "The bucket rejects writes that add bytes. Reads and deletes still work. So do touches, overwrites that are no larger, and increments of existing counters, unless they make a lock an ordinary value. New locks (up to 1/16 of the quota, at least 64 KiB) and `siblings` overwrites need release 0.8.0 finalised. A transaction is rejected if it would create or enlarge any key of the bucket, even if it deletes others. Delete keys, wait for values to expire, or raise the quota with `kv bucket set NAME --quota-bytes N`.",
+    doc: "Delete keys, wait for values to expire, or raise the quota with `kv bucket set NAME --quota-bytes N`. Reads, deletes, writes that add no bytes and a few new locks still work. A transaction is rejected if it creates or enlarges any key, even if it deletes others.",
   },
   "gateway-unavailable": {
     title: "No node could be reached",

@@ -60,47 +60,22 @@ async function checkOne(file: string, flags: CheckFlags, modules: CheckModules):
   return fields.passed ? EXIT.ok : EXIT.checkFailed;
 }
 
-const DESCRIPTION = `Checks a saved history of client operations for consistency violations, without a cluster.
-Each request is checked against the guarantees of its own n, r, w and durability. The contents of
-the history decide which checkers run: registers, siblings, sets, counters, locks or transactions.
-Without dumps of the replicas, a lost write that was never read cannot be detected. The checkers assume
-readRepair=blocking: with background, reads can be non-monotonic, which they report as violations.
-
-Each operation is one line. Times are integer nanoseconds of one clock; "return" is null if there
-was no response. "type" is ok, fail (certainly not applied) or info (outcome unknown):
+const DESCRIPTION = `Checks saved histories for consistency violations, without a cluster. Each
+request is held to the guarantees of its own settings, assuming blocking read
+repair. Each operation is one line:
   {"process": 3, "key": "k1", "op": "put", "value": "3.17", "call": 12000, "return": 15000,
    "type": "ok", "node": "n2", "error": null, "n": 3, "r": 2, "w": 2, "durability": "sync"}
-op is put, delete or get, and "value" identifies a version. A get of a deleted key has the value of
-the delete; it has null if the key was never written or its value had expired. For a set or counter,
-op is add or read, without durability. A line may also have:
-  "mode"             the bucket's mode, lww or strong. Linearizability is checked if this is strong,
-                     or if some writes are conditional
-  "stamp"            the version's HLC timestamp
-  "expiresAt"        when the version expires, on the same clock
-  "expires": true    the put had a TTL, even if its expiry time is unknown
-  "inSession": true  the request carried the KV-Session token of the previous response
-  "condition"        for a conditional write (strong buckets only): the version that the key had to
-                     hold, {"version": "3.16"}, or {} if it had to hold none
-  "found"            if the condition was not met: what the key held, in the same form
-Replicas have lines of their own:
-  {"type": "replica", "node": "n1"}
-  {"type": "record", "node": "n1", "key": "k1", "version": "3.17", "stamp": 77,
-   "tombstone": false, "digest": "9f3c"}
-In the file, each record is one line.
-docs/reference/histories.md describes the lines of locks and transactions.
+"op" is put, delete or get, and "value" identifies a version. Times are
+nanoseconds; "return" is null without a response. "type" is ok, fail (not
+applied) or info (unknown).
 
-A Jepsen history of registers is recognised by its content, and is checked for linearizability:
+A Jepsen history of registers is checked for linearizability:
   {:process 0, :type :invoke, :f :cas, :value [1 2], :time 12000}
   {:process 0, :type :ok, :f :cas, :value [1 2], :time 15000}
-:f is :read, :write or :cas. Values may repeat, and may be [key value] tuples. The same
-history may be JSON (an array, or one object per line), or Jepsen's history.txt or jepsen.log.
+docs/reference/histories.md describes both formats.
 
-Several files are checked as separate histories, with one line of output for each. --replicas,
---report and --edn need a single history. Files may be gzipped, and in UTF-8 or UTF-16.
-
-Exit code 0: every guarantee held. 9: a guarantee was violated, a checker could not decide, or
-no operation succeeded (only a warning for a Jepsen history).
-2: a file is unreadable or malformed, and was not checked; the other files still were.`;
+Exit code 9: a guarantee was violated, the result is undecided, or no operation
+in JSON Lines succeeded. 2: a file could not be checked.`;
 
 function fileOf(file: string): string {
   if (file === "-" || file === "")

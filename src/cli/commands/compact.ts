@@ -15,10 +15,8 @@ export function addCompact(program: KvCommand, shell: Shell): void {
     .command("compact")
     .summary("free the disk space of deleted data now")
     .description(
-      "For operators: every member collects the tombstones and expired values that are old enough, deletes the " +
-        "records of removed buckets, and compacts its database. It then prints what was freed, and what has to " +
-        "stay and why. It reads and rewrites all stored data. Exit code 0: all members have freed what is safe " +
-        "to free. 9: something holds a member back, as printed.",
+      "For operators: frees the space of old tombstones, expired values and removed buckets, by rewriting all " +
+        "stored data. Exit code 9: something holds a member back, as printed.",
     )
     .option("--timeout <MS>", "stop waiting after this long; the compaction continues", wholeNumber)
     .examples("kv compact", "kv compact --timeout 600000 -o json")

@@ -48,23 +48,12 @@ export function addExport(program: KvCommand, shell: Shell): void {
   );
 }
 
-const DESCRIPTION = `Reads the values of the keys that --keys lists, and writes them as rows that
-kv import can read. FILE gets JSON Lines, whatever its name is, because a table
-cannot hold binary values and siblings.
+const DESCRIPTION = `Writes the keys that --keys lists, with their values, as JSON Lines for kv
+import. --keys takes the output of kv ls -o jsonl, or any file that kv import
+reads. If a key cannot be read, the export fails and leaves FILE.part.
 
-The --keys file has one JSON object per line, as printed by kv ls -o jsonl.
--b overrides the lines' bucket; if they name several, the export stops:
-  {"bucket": "default", "key": "a"}
-  {"bucket": "default", "key64": "AP8"}
-Any file that kv import reads works as well. Keys without a value are counted
-and left out. A key with siblings becomes one row that holds all of them. If a
-key cannot be read, the exit code is not 0: a regular FILE is unchanged, and any
-rows that were read are in FILE.part. If no endpoint can be reached any more, or
-key after key finds too few replicas, the export stops.
-
-To copy a bucket, first list its keys into a file, as below: in a pipe, a
-listing that failed halfway looks like a complete one. The copy of a bucket
-without keys is a file with one blank line.`;
+List the keys into a file first: in a pipe, a listing that failed halfway looks
+complete.`;
 
 async function exportTo(
   file: string,

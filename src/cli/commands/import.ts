@@ -57,35 +57,19 @@ export function addImport(program: KvCommand, shell: Shell): void {
   );
 }
 
-const DESCRIPTION = `Stores every row of a file. A row is one line of JSON:
+const DESCRIPTION = `Stores every row of a file, and overwrites what those keys hold. A row is one
+line of JSON:
   {"key": "a", "value": "text"}
   {"key64": "AP8", "value64": "iVBORw0=", "contentType": "image/png"}
-key64 and value64 are base64 and can hold any bytes. A row may also have a
-bucket, contentType, contentEncoding, and either expiresAt (when the value
-expires) or ttl (in how many seconds). Other values get the time to live of
-their bucket, if that has one. A row that has expired changes nothing. All
-siblings of a key are in one row, but are written one by one; null
-stands for a delete:
   {"bucket": "carts", "key": "c", "siblings": [{"value": "a"}, {"value": null}]}
-A row replaces what its key holds, including siblings, so an import can be
-repeated. A bucket that keeps siblings also keeps those that the import's read
-missed, such as concurrent writes. A bucket that keeps a single version rejects
-a row with several unexpired siblings. There a row also overwrites concurrent
-writes.
+key64 and value64 are base64, and a null sibling is a delete. A row may also
+have contentEncoding, and expiresAt or ttl (seconds). -b overrides its bucket.
 
-Other formats work too: CSV with the header key,value, JSON arrays of objects,
-and the output of etcdctl get -w json or consul kv export.
-Files may be gzipped, and in UTF-8 or UTF-16. Other encodings need --encoding.
-A format other than JSON Lines is reported.
+It also reads CSV with the header key,value, JSON arrays, and the output of
+etcdctl get -w json or consul kv export. Files may be gzipped.
 
--b overrides the rows' bucket; if they name several, the import stops. KV_BUCKET
-and a profile apply only to rows that name no bucket.
-
-A transient failure is retried under the same write id until --timeout (30 s)
-has passed, plus up to 10 minutes for a rate limit. The import stops if no
-endpoint can be reached, a bucket is full, read-only or not ready, or row after
-row finds too few replicas. Other rejected rows are skipped, the first 10 are
-reported, and the exit code is not 0. Rows of one key are stored in file order.`;
+Rejected rows are skipped and reported, and the exit code is then not 0. You can
+repeat an import.`;
 
 async function importFrom(
   file: string,

@@ -43,10 +43,8 @@ export function addLs(program: KvCommand, shell: Shell): void {
     .argument("[PREFIX]", "same as --prefix")
     .summary("list the keys of a bucket")
     .description(
-      `Lists the keys of a bucket in byte order, one per line. A key that is not plain text is
-printed as base64url; -o jsonl is unambiguous, and without --long kv export can read its
-output. With R + W > N, a key that exists all the time is listed exactly once. Keys that
-are written or deleted meanwhile may or may not be. After an error, the list is incomplete.`,
+      "Lists the keys of a bucket in byte order, binary ones as base64url. Use -o jsonl in scripts. The list is " +
+        "not a snapshot, and is incomplete after an error.",
     )
     .option("--prefix <TEXT>", "list only keys that begin with this text")
     .option("--start <KEY>", "list only keys from this one up, inclusive")

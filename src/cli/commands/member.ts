@@ -153,12 +153,9 @@ function addOkToStop(group: KvCommand, { signal }: Shell): void {
     .argument("<ID...>", "the node, or several that would be down together", nodeIds)
     .summary("check whether a node can be stopped without failing requests")
     .description(
-      "Checks that the other nodes could still read and write every bucket at its R and W, and that the " +
-        "node's users, TLS and secret files would let it rejoin. A node that the others " +
-        "report as down may be stopped, if at least half of the members respond. One endpoint is enough. " +
-        "The check reserves nothing, so run one restart at a time. " +
-        "Exit code 0: ok. 9: not now, as printed. 4: some bucket cannot spare the node even in a healthy cluster. " +
-        "3: no such node.",
+      "Checks that every bucket stays available without these nodes, and that they could rejoin. It reserves " +
+        "nothing, so run one restart at a time. Exit code 0: ok. 9: not now. 4: a bucket cannot spare them even in " +
+        "a healthy cluster.",
     )
     .option("--wait", "repeat the check while the result is 9, until --timeout has passed")
     .option("--timeout <MS>", `how long --wait waits (default ${STOP_WAIT_MS})`, wholeNumber)

@@ -26,10 +26,8 @@ export function addRepair(program: KvCommand, shell: Shell): void {
     .command("repair")
     .summary("make all members fetch missed writes now")
     .description(
-      "For operators: every member compares its Merkle trees with its peers now, and fetches the writes that it " +
-        "has missed. Exit code 0: all members have started or, with --wait, are verified. 9: some member has " +
-        "not, as printed. 6: timed out. It does not detect bit rot, which the background scrub finds. " +
-        "To repair a single key, use `kv key repair`.",
+      "For operators: makes every member fetch the writes that it has missed now. It does not detect bit rot, " +
+        "which the background scrub finds. For a single key, use `kv key repair`.",
     )
     .option("--wait", "print the progress until the repair has ended")
     .option("--timeout <MS>", "stop waiting after this long; the repair continues", wholeNumber)

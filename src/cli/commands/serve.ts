@@ -18,10 +18,9 @@ export function addServe(program: KvCommand, shell: Shell): void {
     .argument("[BUNDLE]", "a node's directory from `kv init`; --data defaults to BUNDLE/data")
     .summary("run one node")
     .description(
-      "Runs one node until SIGTERM, SIGINT or the closing of its terminal, then drains and stops it; a further " +
-        "SIGTERM or SIGINT stops it immediately. " +
-        'Each option can be set in a JSON file (--config, with keys such as "peerListen"), in a variable ' +
-        "or on the command line. The command line overrides the variable, and the variable overrides the file or bundle.",
+      "Runs one node. SIGTERM or SIGINT drains and stops it, and a second one stops it immediately. A flag " +
+        "overrides its variable, which overrides the bundle or the --config file (JSON, with keys such as " +
+        "peerListen).",
     )
     .option("--config <FILE>", "JSON file of options (KV_CONFIG)")
     .addOption(new Option("--as-worker").hideHelp());

@@ -36,13 +36,8 @@ export function addStatus(program: KvCommand, shell: Shell): void {
     .command("status")
     .summary("check the health of the cluster")
     .description(
-      "Queries every endpoint in -e, and through them the other nodes. Prints what is wrong, " +
-        "which buckets clients cannot read or write, and what to do. " +
-        "If available, also prints the estimated keys and size of the largest buckets and of each member, " +
-        "which members are behind, when each was last verified, and the state and lag of each mirror. " +
-        "A full disk and a rebalance that has stopped fail the check; a full bucket is only reported. " +
-        "Slowness between members for under a minute does not fail the check while all buckets are available. " +
-        "Exit code 0: healthy. 9: something is wrong, as printed. 8: no endpoint gave its status.",
+      "Checks the cluster, and prints what is wrong and what to do. The last line is the verdict. Exit code 0: " +
+        "healthy. 9: something is wrong. 8: no endpoint gave its status.",
     )
     .option("--timeout <MS>", "timeout of each request", wholeNumber, 2_000)
     .examples(

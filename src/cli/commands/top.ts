@@ -28,11 +28,8 @@ export function addTop(program: KvCommand, shell: Shell): void {
     .command("top")
     .summary("watch request rates, latency, slow replicas and hot keys")
     .description(
-      "Measures the nodes in -e until you press Ctrl-C: their client requests, how fast each replica responds to " +
-        "them, and the most requested keys and partition keys. A terminal is redrawn after each measurement; " +
-        "a pipe or dumb terminal gets one after the other. " +
-        "Needs the role operator and the client ports of the nodes. " +
-        "With --once, exit code 9: only some endpoints could be measured.",
+      "For operators: shows the request rates, replica latencies and hottest keys of the nodes in -e, until " +
+        "Ctrl-C.",
     )
     .option("--seconds <SECONDS>", "the length of each measurement", seconds, ACTIVITY_SECONDS)
     .option("--once", "print one measurement and exit; -o json implies it")

@@ -290,7 +290,7 @@ function roleOption(): Option {
 function rateOption(): Option {
   return new Option(
     "--requests-per-second <N>",
-    "the user's rate limit on each node (docs/operate/tenants.md), or none; nodes before 0.7.0 reject a file with a limit",
+    "the user's rate limit on each node (docs/operate/tenants.md), or none",
   ).argParser((text): number | "none" => {
     if (text === "none") return text;
     if (/^[1-9]\d{0,14}$/.test(text)) return Number(text);

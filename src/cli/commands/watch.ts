@@ -28,12 +28,9 @@ export function addWatch(program: KvCommand, shell: Shell): void {
     .command("watch")
     .summary("print the value of a key, or of many, whenever it changes")
     .description(
-      "Prints the value of a key, then its new value whenever it changes, until interrupted. If it changes several " +
-        "times in quick succession, only the last value may be printed. -o jsonl prints one object per line, also " +
-        "when the key has no value.\n\n" +
-        "Without KEY it reads the change feed of a bucket, or of the keys that begin with --prefix: the existing keys, " +
-        "then each key that changes, is deleted or expires. The bucket needs the property 'changes'. -o jsonl prints " +
-        "cursors; until one expires, --since resumes from it without missing a change.",
+      "Prints the value of a key whenever it changes, until interrupted. It may skip short-lived values.\n\n" +
+        "Without KEY it prints a bucket's keys and then its change feed, which must be on. -o jsonl includes the " +
+        "cursors for --since.",
     );
   addReadQuorum(addKeyArgument(command, "[KEY]"))
     .option("--prefix <TEXT>", "without KEY: only keys that begin with this text")

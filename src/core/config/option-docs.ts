@@ -5,7 +5,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   id: "this member's id in --peers",
   role: "coordinator: run a coordinator-only node, which serves requests but stores no data; it needs no --id, rejects --data, and --peers lists only the members",
   workers:
-    "processes that serve this member's client requests on more cores, once the cluster is finalised at 0.8.0 or later; auto: up to 4, as CPU and memory limits allow; TLS needs --tls-ca",
+    "processes that serve this member's client requests on more cores; auto: up to 4, as CPU and memory limits allow; TLS needs --tls-ca",
   listen: "address of the client port: HTTP, or HTTPS with --tls-cert",
   peerListen:
     "address of the peer port; a secret is required if it is not loopback, or with --users or --tls-clients verified",
@@ -54,7 +54,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   requestTimeoutMaxMs:
     "upper limit on the timeout of a read or write; a node waits this long before it resyncs lost data",
   spareDelayMs:
-    "wait for a replica before a hedged request, which a budget may prevent; the 99th percentile of response times applies if lower. Listings have their own delays",
+    "wait for a replica before a hedged request; the 99th percentile of response times applies if lower",
   spareDelayMinMs: "minimum wait before sending a hedged request, unless --spare-delay-ms is lower",
   operationsMax:
     "client operations in flight at which more are rejected with 429, plus 25% for users below their share; divided between a member and its workers",
@@ -72,19 +72,18 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
     "how long an idle connection stays open; must exceed the proxy's idle timeout, or the proxy will reuse closed connections",
   commitQueueMax: "maximum writes waiting for a commit on this replica; more are rejected",
   commitQueueBytesMax:
-    "maximum bytes of records waiting for a commit on this replica; more are rejected, unless the queue is empty",
-  commitBatchBytesMax:
-    "maximum bytes of records in one commit; a commit always includes at least one record",
+    "maximum bytes of records waiting for a commit on this replica; more are rejected",
+  commitBatchBytesMax: "maximum bytes of records in one commit",
   readQueueMax: "maximum reads waiting for this replica's storage; more are rejected",
   storageMemoryBytes:
     "memory for the record cache, the Bloom filter, and LevelDB's write buffers and block cache",
   recordCacheBytes:
     "memory for the cache of recently used records; unless set, a quarter of --storage-memory-bytes",
   diskFreeBytesMin:
-    "free disk space below which client writes are rejected; repairs and locks continue down to a quarter of it at the lowest, and deletes to an eighth; default: 256 MiB, more for a large database and less on a small disk (docs/operate/sizing.md)",
+    "free disk space below which client writes are rejected; default: 256 MiB, more for a large database and less on a small disk (docs/operate/sizing.md)",
   diskPollMs: "interval between checks of the free disk space",
   peerQueueBytesMax:
-    "bytes queued on a connection to a peer at which further requests fail immediately; small ones do not count the large ones that they overtake",
+    "bytes queued on a connection to a peer at which further requests fail immediately",
   peerInFlightMax: "maximum requests in flight to one peer; more fail immediately",
   peerConnectTimeoutMs: "timeout for connecting to a peer, including the handshake",
   peerSilenceMs:
@@ -105,9 +104,9 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   resyncBytesPerSecond:
     "rate limit, in bytes per second, for copying partitions in a resync or a rebalance; `kv plan limit` overrides it",
   antiEntropyKeysPerSecond:
-    "keys per second that the routine anti-entropy scrub compares; hints repair up to 10 times and Merkle-tree exchanges up to 100 times as many; 0 disables all three and tombstone garbage collection, but not `kv repair`",
+    "keys per second that the routine anti-entropy scrub compares; it also scales hints and tree exchanges; 0 disables all three and tombstone garbage collection",
   antiEntropyEveryMs:
-    "pause between scrub passes, and between Merkle-tree exchanges (at least 10 s); it can end early, as when a peer reconnects",
+    "pause between scrub passes, and between Merkle-tree exchanges (at least 10 s)",
   forgetAfterMs:
     "minimum time before tombstones and expired values are garbage-collected, so that older versions cannot reappear; the lowest value among the members applies. 0 on any member: keep them forever",
   finaliseAfterMs:

@@ -76,33 +76,15 @@ export function addBackupCreate(group: KvCommand, shell: Shell): void {
   );
 }
 
-const DESCRIPTION = `Writes the buckets that you may read, with their properties and keys, to one
-compressed file, and prints its name. The file appears under that name only when
-finished. An existing file is never replaced. Unavailable buckets are left out:
-the backup is then partial, and the exit code is 9.
+const DESCRIPTION = `Writes the buckets that you may read to a new compressed file, and prints its
+name. Exit code 9: the backup is partial because a bucket was unavailable, or
+one that --since needs is damaged.
 
-A backup reports two times. It contains every write acknowledged before the
-first, and no write begun after the second. In a full backup with changes=on in
-all buckets, the first time is close to the end; otherwise it may be the start.
-If a bucket receives writes through a mirror, it is at most that mirror's
-"complete up to", and a warning names the mirror.
+To keep transactions whole, it may pause strong writes for up to a second at a
+time. That needs the role operator, and a node rather than a proxy in -e.
 
-A backup has whole transactions. If any run meanwhile, writes to strong buckets
-pause for up to a second at a time, in at most 8 attempts. That needs the role
-operator, and a node (not a proxy) in -e. Where it is impossible, the backup is
-still written, with a warning.
-
-With --consistent, the strong buckets have the state of one moment, or no backup
-is written. It always pauses, and needs changes=on in every strong bucket.
-Buckets of other modes and mirror targets are copied as usual, but there must be
-another strong bucket.
-
-With --since the backup is incremental: it has only the changes, deletes
-included, of buckets whose change feed reaches back to the earlier backup, and
-full copies of the others. The earlier backups must stay in the same directory.
-Their checksums are verified first: if one is damaged, nothing is written and
-the exit code is 9. Each increment slows that check and a restore, so take full
-backups regularly.`;
+--since and --consistent need buckets with changes=on. Keep an incremental
+backup in the same directory as the earlier ones: a restore needs them all.`;
 
 async function create(
   path: string,

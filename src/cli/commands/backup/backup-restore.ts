@@ -72,37 +72,14 @@ export function addBackupRestore(group: KvCommand, shell: Shell): void {
   );
 }
 
-const DESCRIPTION = `Restores a backup into any cluster, of any size. It first verifies all files
-that it needs, and changes nothing if one is missing or damaged. Each key gets
-its latest value, with its siblings and remaining TTL. Keys deleted before the
-backup are not written.
+const DESCRIPTION = `Verifies a backup and restores it into any cluster, creating missing buckets.
+Preview it with --dry-run. If a bucket already has keys, choose --existing:
+  replace  overwrites the backup's keys, even if clients have written them since
+  keep     writes only keys that have no value
+Both bring back keys that were deleted since the backup.
 
-Missing buckets are created; existing ones must have the backup's mode. Empty
-ones get its properties, except n, partitionSegments and, if n differs, r and w.
-A change feed is never removed; a quota only until the restore completes. A
-bucket with keys from clients keeps its properties. Any bucket that has keys
-needs --existing:
-  replace  overwrites every key that is in the backup, even if a client has
-           written it since
-  keep     writes only keys that have no value; the default for empty
-           buckets, which clients may write to during the restore
-
-A restore deletes nothing unless you give --apply-deletes. Use it to restore a
-newer backup over an older one. It deletes the keys that an earlier restore of
-the same cluster's bucket wrote (with kv 0.6.0 or later) and that are deleted,
-expired or missing in this backup. Without --ignore-identity, a key restored
-before 0.8.0 must also be in a recent backup in the same directory. Other keys
-stay, and are counted. A cluster rebuilt from a backup has a new identity, and
-counts as another one.
-
-With keep and --apply-deletes, a value that a client writes meanwhile survives.
-A partial backup is restored, but the exit code is 9 unless you give --only.
-
-Fencing tokens follow the clock. Strong buckets are restored into another
-cluster only once its clocks are past the backup's last timestamp, or past
---token-floor. The restore waits up to 10 seconds, and otherwise exits with 4.
-
-After an interruption, the message gives the --from value with which to resume.`;
+--apply-deletes also deletes keys that an earlier restore from the same cluster
+wrote and that this backup lacks. Exit code 9: the backup is partial or damaged.`;
 
 function parseToken(text: string): number {
   if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);

@@ -198,9 +198,7 @@ function addRemove(group: KvCommand, shell: Shell): void {
     .command("rm <NAME>")
     .summary("permanently remove a bucket and all its keys")
     .description(
-      "Permanently removes a bucket and all its keys, unless it is 'default' or has a mirror. The name stays " +
-        "reserved at least until every member has deleted the keys, normally for seconds. " +
-        "To empty a bucket and keep it, use `kv del --all`.",
+      "Permanently removes a bucket and all its keys. To empty a bucket and keep it, use `kv del --all`.",
     )
     .option("--yes", "confirm: this cannot be undone")
     .examples("kv bucket rm sessions --yes");

@@ -215,9 +215,8 @@ function addChecks(define: Define): void {
   define("verify", verify)
     .summary("compare all keys at both sites")
     .description(
-      "Compares all keys while clients keep writing. Keys that differ are compared again once the mirror has caught " +
-        "up, for which it waits up to --timeout (60 s). Those that have changed by then count as changing, and the " +
-        "others are listed; -o json lists 1,000 per bucket at most. Exit code 9: keys differ, or one site's clock hides values.",
+      "Compares all keys of the two sites while clients keep writing, and lists those that still differ once the " +
+        "mirror has caught up. Exit code 9: the sites differ.",
     )
     .examples("kv mirror verify orders", "kv mirror verify --all");
 }

@@ -32,10 +32,8 @@ export function addDebugProfile(group: KvCommand, shell: Shell): void {
     .command("profile")
     .summary("record a CPU or heap profile of one node")
     .description(
-      "Profiles the node in -e while it keeps serving, saves a file that Chrome DevTools opens, " +
-        "and prints the top functions. cpu shows where the main thread spends its time. heap shows which functions " +
-        "allocated memory during the recording that is still in use at its end. A node records one profile at a time. " +
-        "This command is unrelated to `kv profile`, which saves connection settings.",
+      "Profiles the node in -e while it keeps serving, saves a file for Chrome DevTools, and prints the top " +
+        "functions. heap shows the memory that was allocated during the recording and is still in use.",
     )
     .addArgument(new Argument("<KIND>", "what to profile").choices(PROFILE_KINDS))
     .option("--seconds <SECONDS>", "how long to record", seconds, PROFILE_SECONDS)

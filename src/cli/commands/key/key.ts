@@ -30,10 +30,8 @@ function addKeyInspect(group: KvCommand, shell: Shell): void {
     .command("inspect")
     .summary("print what each replica holds, and what reads would return")
     .description(
-      "Queries every replica of a key, without a quorum. Prints what each holds now, how that compares with " +
-        "the newest, and what reads would return (up to 7 replicas). `*` marks the replicas that hold the " +
-        "newest; REMEMBERS counts the recent write ids that the record lists. Nothing is written. It works " +
-        "even if replicas are down.",
+      "Shows what each replica of a key holds, even without a quorum, and writes nothing. `*` marks the newest " +
+        "version; REMEMBERS counts recent write ids.",
     )
     .examples(
       "kv key inspect greeting",

@@ -17,11 +17,11 @@ export function addLock(program: KvCommand, shell: Shell): void {
     .command("lock")
     .summary("run a command while holding a lock")
     .description(
-      "Waits for the lock NAME in a strong bucket, runs COMMAND, releases the lock and exits with the command's code. " +
-        `The command gets the fencing token in ${TOKEN_VARIABLE}, and kv forwards signals such as SIGTERM.\n\n` +
-        "If the lock is lost, the command and its children get SIGTERM, and SIGKILL before the lease can end, unless " +
-        "they run as another user, kv is suspended or the key was deleted or replaced; kv then exits with 10. " +
-        "Without COMMAND, kv prints the token and holds the lock until it is interrupted.",
+      "Waits for the lock NAME in a strong bucket, runs COMMAND, releases the lock and exits with the command's " +
+        `code. The command gets the fencing token in ${TOKEN_VARIABLE}, and kv forwards signals. Without COMMAND, ` +
+        "kv holds the lock until interrupted.\n\n" +
+        "If the lock is lost, the command and its children get SIGTERM and then SIGKILL, and kv exits with 10. It " +
+        "cannot stop daemons or another user's processes.",
     )
     .argument("<NAME>", "the lock's key")
     .argument("[COMMAND...]", "after --: the program to run, and its arguments");

@@ -19,11 +19,9 @@ export function addTestQuorum(group: KvCommand, shell: Shell): void {
     .command("quorum")
     .summary("check which replicas agree, and whether R and W can be met")
     .description(
-      "Queries every replica of a key, or of each key with a prefix. Prints which replicas agree, are stale or are " +
-        "unreachable, and whether reads and writes can meet their quorums. Without a key or prefix, it checks the " +
-        "quorums of all partitions of the bucket and compares no keys. It writes and repairs nothing. " +
-        "Exit code 0: R and W can be met, and all replicas are up and agree. 9: R and W can be met, but a replica " +
-        "is stale, unreachable, failing, read-only or resyncing. 5: R or W cannot be met. 8: no endpoint responded.",
+      "Shows which replicas of a key agree, are stale or are unreachable, and whether R and W can be met. " +
+        "Without a key or prefix, it checks the quorums of all partitions. It writes nothing. Exit code 9: a " +
+        "replica is stale or unhealthy. 5: R or W cannot be met.",
     );
   addKeyArgument(command, "[KEY]")
     .option(

@@ -8,15 +8,11 @@ import type { Shell } from "../../shell.ts";
 import { reportWritten, withWriteId } from "../../output/written.ts";
 import { deleteMany, type DelFlags } from "./del-many.ts";
 
-const DESCRIPTION = `Deletes a key. Deleting a key that has no value succeeds; in a strong bucket,
-the output says whether it had one, unless a retry finds it applied.
-Exit code 4: a conflict, such as an unmet --if-match; nothing was deleted.
+const DESCRIPTION = `Deletes a key, and succeeds even if it has no value.
 
---prefix, --start, --end and --all select many keys instead, which are listed
-and deleted in batches. That is not atomic: after an error or an interruption,
-run the command again. A key that is written meanwhile may or may not be
-deleted. Held locks, leaderships and registrations are kept. Transient
-failures are retried for --timeout (30 s), and a rate limit only slows it down.`;
+--prefix, --start, --end and --all delete many keys, but keep held locks. This
+cannot be undone, so preview it with --dry-run. It is not atomic: after an
+error, run it again.`;
 
 const OF_ONE_KEY = ["writeId", "ifMatch", "causalContext"];
 

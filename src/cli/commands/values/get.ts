@@ -40,12 +40,9 @@ export function addGet(program: KvCommand, shell: Shell): void {
     .command("get")
     .summary("print the value of a key, or of many")
     .description(
-      "Prints the value of a key, byte for byte except on a terminal. Without a value it exits with 3; " +
-        "in a bucket that keeps siblings, -o json prints the context to send with its first value. " +
-        "With siblings, which are concurrent values, it exits with 4; -o json prints all of them.\n\n" +
-        "With --prefix in place of KEY, prints all keys that begin with it, each on a line with its " +
-        "value or number of siblings, in byte order. -o jsonl has the same fields as for a single key. Keys that are " +
-        "written or deleted meanwhile may be missing. A rate limit extends --timeout. To copy keys, use kv export.",
+      "Prints the value of a key. Exit code 3: it has no value. 4: it has siblings, which -o json prints with " +
+        "their causal context.\n\n" +
+        "With --prefix, prints many keys with their values. To copy keys, use kv export.",
     );
   addReadQuorum(addKeyArgument(command, "[KEY]"))
     .option("--prefix <TEXT>", "print all keys that begin with this text, with their values")

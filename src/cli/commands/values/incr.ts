@@ -28,10 +28,8 @@ export function addIncr(program: KvCommand, shell: Shell): void {
     .command("incr")
     .summary("add to a counter and print the result")
     .description(
-      "Atomically adds N to a counter in a strong bucket, and prints the result. A key without a value counts as 0. " +
-        "Exit code 4: a conflict, such as crossing --min or --max, a value that is not an integer, or an unmet " +
-        "--if-match; the counter is unchanged. " +
-        "Exit codes 6 and 130: the increment may or may not have been applied, and --write-id repeats it.",
+      "Atomically adds N to a counter in a strong bucket, and prints the result. An absent key counts as 0. Exit " +
+        "code 4: rejected, as by --min or --max. After 6 or 130 it may have counted: repeat it with --write-id.",
     );
   addUpdateOptions(
     addKeyArgument(command)

@@ -31,11 +31,8 @@ export function addPut(program: KvCommand, shell: Shell): void {
     .command("put")
     .summary("store a value under a key")
     .description(
-      "Stores a value under a key and waits until a quorum has acknowledged it. " +
-        "Without VALUE it reads stdin. " +
-        "Exit code 4: a conflict, such as an unmet --if-match or --if-absent; nothing was written. " +
-        "Exit code 5: the write was certainly not applied. Exit codes 6 and 130: it may or may not have been applied, " +
-        "and --write-id repeats the same write.",
+      "Stores a value under a key. Without VALUE it reads stdin. After exit code 6 or 130 the write may have " +
+        "been applied: repeat it with --write-id.",
     );
   addSingleWriteOptions(
     addKeyArgument(command).addArgument(

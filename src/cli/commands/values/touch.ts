@@ -23,10 +23,8 @@ export function addTouch(program: KvCommand, shell: Shell): void {
     .command("touch")
     .summary("renew or remove a key's TTL")
     .description(
-      "Renews or removes the TTL of a key in a strong bucket, without sending the value. The key gets a new ETag. " +
-        "Exit code 3: no such value or bucket; nothing was created. " +
-        "Exit code 4: a conflict, such as an unmet --if-match. " +
-        "Exit codes 6 and 130: the touch may have been applied, or may still be, and --write-id repeats it.",
+      "Renews or removes the TTL of a key in a strong bucket. The key gets a new ETag. Exit code 3: it has no " +
+        "value.",
     );
   addUpdateOptions(
     addKeyArgument(command).requiredOption(

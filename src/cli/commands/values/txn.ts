@@ -31,14 +31,12 @@ export function addTxn(program: KvCommand, shell: Shell): void {
     .command("txn")
     .summary("change or read several keys atomically")
     .description(
-      "Runs a transaction on up to 100 keys of strong buckets: all of its writes take effect, or none does. " +
-        "The operations are 'check KEY ETAG', 'absent KEY', 'put KEY VALUE', 'del KEY' and 'incr KEY N'; a VALUE may be @FILE. " +
-        "'ttl SECONDS', 'min N' and 'max N' apply to the operation before them, and 'bucket NAME' to all after it. " +
-        "@FILE or stdin has the JSON body of POST /v1/transaction or /v1/transaction/read instead (ifNoneMatch must be '*'). " +
-        "Exit code 4: a conflict, such as a failed check or increment; nothing was written. " +
-        "Exit codes 6 and 130: it may or may not have committed, and --write-id repeats it.\n\n" +
-        "With only 'get KEY', prints what the keys held at one moment; -o json includes their ETags. " +
-        "If one has no value, it exits with 3.",
+      "Runs a transaction on strong buckets: all of its writes take effect, or none. Exit code 4: rejected. " +
+        "After 6 or 130 it may have committed: repeat it with --write-id.\n\n" +
+        "The operations are 'check KEY ETAG', 'absent KEY', 'put KEY VALUE', 'del KEY' and 'incr KEY N'; a VALUE " +
+        "may be @FILE. 'ttl SECONDS', 'min N' and 'max N' apply to the operation before them, and 'bucket NAME' to " +
+        "all after it. With only 'get KEY', it reads the keys atomically.\n\n" +
+        "@FILE or stdin takes the JSON body of the HTTP request instead.",
     );
   addBucketOptions(command.addArgument(words))
     .option(
