@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 
 /**
- * Pages that the errors, logs, help, console, alerts and deployment files of releases up to 0.8.0 name.
+ * Pages that the errors, logs, help, console, alerts and deployment files of releases up to 0.9.0 name.
  * Never remove one.
  */
 const PAGES: readonly string[] = [
@@ -17,8 +17,10 @@ const PAGES: readonly string[] = [
   "docs/operate/proxies.md",
   "docs/operate/recovery.md",
   "docs/operate/sizing.md",
+  "docs/operate/tenants.md",
   "docs/operate/testing.md",
   "docs/operate/upgrade.md",
+  "docs/operate/users.md",
   "docs/options.md",
   "docs/reference/histories.md",
   "docs/runbooks/KvBoundExceeded.md",
@@ -142,6 +144,8 @@ const ERROR_CODES: readonly string[] = [
   "unreachable",
   "upgrade-incomplete",
   "uri-too-long",
+  "users-changed",
+  "users-refused",
   "value-too-large",
   "write-id-reused",
   "write-unavailable",
@@ -150,6 +154,10 @@ const ERROR_CODES: readonly string[] = [
 
 test("docs pages that earlier releases link to still exist", () => {
   expect(PAGES.filter((page) => !existsSync(page))).toEqual([]);
+});
+
+test("the heading that 0.9.0 links to after a failed login still exists", () => {
+  expect(readFileSync("docs/operate/users.md", "utf8")).toMatch(/^#+ Regain access$/m);
 });
 
 test("every error code of an earlier release still has a heading in docs/errors.md", () => {
