@@ -54,7 +54,7 @@ Simulates clusters deterministically on virtual time, and checks their guarantee
   --directed                  run the scripted schedules
   --campaign nightly          run fresh seeds on all cores [--seeds 50000] [--jobs N] [--out DIR]
   --campaign control          run the unmodified build on ten times the mutants' seed budget
-  --row NAME --side weak      run one cell of the table in docs/reference/consistency.md
+  --row NAME --side weak      run one cell of the table in test/sim/README.md
 
 Exit code 1: a checker found a violation, a required state never occurred, or a mutant survived.
 Exit code 2: invalid options.
@@ -301,7 +301,7 @@ async function startCampaign(name: string, signal: AbortSignal): Promise<boolean
   return passed;
 }
 
-/** A cell of the table in docs/reference/consistency.md. */
+/** A cell of the table in test/sim/README.md. */
 async function runCell(rowName: string): Promise<boolean> {
   const play = values["as-built"] ? runSideInProcess : runSide;
   const { isAsExpected, summary } = await play(rowNamed(rowName), parseSide(values.side));

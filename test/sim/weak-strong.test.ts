@@ -1,4 +1,4 @@
-// Verifies the trade-off table in docs/reference/consistency.md. Each row simulates the same seeds and faults with a
+// Verifies the trade-off table in test/sim/README.md. Each row simulates the same seeds and faults with a
 // weak setting (such as R=W=1), which must show an anomaly, and a strong one, which must not.
 import { describe, expect, test } from "vitest";
 import { runSide } from "./weak-strong/play.ts";

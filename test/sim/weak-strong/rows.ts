@@ -44,7 +44,7 @@ const CONDITIONAL = { freshShare: 0.6, lastShare: 0.2, staleShare: 0, createShar
 
 const CUTS = ["cut", "silence", "slow-link", "pause"] as const;
 
-/** The order is that of docs/reference/consistency.md. Seeds are budgets that were fixed beforehand. */
+/** The order is that of test/sim/README.md. Seeds are budgets that were fixed beforehand. */
 export const TRADE_OFFS: readonly Row[] = [
   {
     name: "quorums",

@@ -2,7 +2,7 @@ import type { Operation } from "../../../src/test-bench/checker/history.ts";
 
 /**
  * The writes of which an attempt went to a node whose cluster was not finalised at 0.8.0. Until then, nodes know only a
- * key's last 16 write ids, and a retried write may take effect twice or late (docs/reference/consistency.md).
+ * key's last 16 write ids, and a retried write may take effect twice or late (docs/reference/limits.md).
  */
 export class UnguardedWrites {
   readonly #identities = new Set<string | undefined>();
