@@ -63,8 +63,9 @@ async function checkOne(file: string, flags: CheckFlags, modules: CheckModules):
 const DESCRIPTION = `Checks saved histories for consistency violations, without a cluster. Each
 request is held to the guarantees of its own settings, assuming blocking read
 repair. Each operation is one line:
-  {"process": 3, "key": "k1", "op": "put", "value": "3.17", "call": 12000, "return": 15000,
-   "type": "ok", "node": "n2", "error": null, "n": 3, "r": 2, "w": 2, "durability": "sync"}
+  {"process": 3, "key": "k1", "op": "put", "value": "3.17", "call": 12000,
+   "return": 15000, "type": "ok", "node": "n2", "error": null,
+   "n": 3, "r": 2, "w": 2, "durability": "sync"}
 "op" is put, delete or get, and "value" identifies a version. Times are
 nanoseconds; "return" is null without a response. "type" is ok, fail (not
 applied) or info (unknown).
