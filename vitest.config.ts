@@ -54,7 +54,7 @@ const E2E_LONG = [
   "test/e2e/harness/{broken-stores,quorate-driver,seven-nodes}.test.ts",
   "test/e2e/install/{backup-scripts,browser,compose,dashboard,dockerfile,install-git}.test.ts",
   "test/e2e/install/{install,k6,released-programs,report,rolling-restart,systemd}.test.ts",
-  "test/e2e/install/test-bench.test.ts",
+  "test/e2e/install/{guides,test-bench}.test.ts",
   "test/e2e/kubernetes/{alerts,chart,pods,rolling-restart,values}.test.ts",
   "test/e2e/kv/{auto-batch,import-etcd,import-redis,kv-dev-control,kv-dev,kv-lock}.test.ts",
   "test/e2e/kv/{kv-pipes,kv-serve,kv-test-quorum,kv-test-run,partition-keys}.test.ts",

@@ -10,8 +10,13 @@ const PAGES = [
   "docs/reference/client-admin.md",
   "docs/reference/json-buckets.md",
   "docs/build/adapters.md",
+  "docs/build/change-feed.md",
   "docs/build/counters.md",
+  "docs/build/listings.md",
   "docs/build/locks.md",
+  "docs/build/quorums.md",
+  "docs/build/read-and-write.md",
+  "docs/build/retries.md",
   "docs/build/transactions.md",
 ];
 

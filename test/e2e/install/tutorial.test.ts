@@ -7,6 +7,7 @@ import { freeDevPort } from "../../support/processes/dev-cluster.ts";
 import { KV_PATH, Subprocess } from "../../support/processes/real-kv.ts";
 import { PROJECT } from "../../support/project.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { type Step, normalised, patternOf, stepsOf } from "./console-steps.ts";
 
 /** These run in a terminal of their own until the reader presses Ctrl-C. */
 const SERVER = /^\.\/kv (dev|serve) /;
@@ -17,45 +18,6 @@ const TRIES_MAX = 200;
 const PAUSE_MS = 250;
 /** Keeps a request from timing out on a busy machine. */
 const ENV = { KV_TIMEOUT: "30000", NO_COLOR: "1", no_proxy: "127.0.0.1" };
-
-interface Step {
-  readonly command: string;
-  readonly output: string;
-}
-
-/** Every `$` line in the page's console blocks, with the lines below it. */
-function stepsOf(page: string): readonly Step[] {
-  return [...page.matchAll(/^```console\n(.*?)^```$/gms)].flatMap(([, block = ""]) =>
-    block
-      .split(/^\$ /m)
-      .slice(1)
-      .map((step) => {
-        const [command = "", ...lines] = step.split("\n");
-        return { command, output: lines.join("\n") };
-      }),
-  );
-}
-
-/** Removes what depends on the port's length or on timing: column widths, retries, and an early third response. */
-function normalised(output: string): string {
-  return output
-    .replace(/ after \d+ attempts/g, "")
-    .replaceAll("3 acknowledged, 2 needed", "2 acknowledged, 2 needed")
-    .replaceAll("needed=2, acked=3", "needed=2, acked=2")
-    .trim()
-    .split("\n")
-    .map((line) => `${line.trim().replace(/ +/g, " ")}\n`)
-    .join("");
-}
-
-/** `…` matches any text within its line; alone on a line, it matches any number of lines. */
-function patternOf(output: string): RegExp {
-  const source = normalised(output)
-    .replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")
-    .replace(/^…\n/gm, "(?:.*\\n)*")
-    .replaceAll("…", ".*");
-  return new RegExp(`^${source}$`);
-}
 
 /** Polls until the output is what the page shows. */
 async function expectOutput(step: Step, read: () => Promise<string> | string, tries: number) {
