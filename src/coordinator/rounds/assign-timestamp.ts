@@ -14,7 +14,7 @@ import { writeFailure, type WritePlan } from "./replicate.ts";
 import type { RoundModules } from "./round.ts";
 
 // Gives a write its HLC timestamp, and builds the version that carries it. A node's own timestamps stay below a limit
-// that it has stored on disk (its timestamp or clock lease), so assigning one occasionally has to wait for the disk.
+// that it has stored on disk (its timestamp ceiling), so assigning one occasionally has to wait for the disk.
 // The write then takes a higher one if the key's newest version or a mirror requires it.
 
 export interface WriteModules extends RoundModules {
@@ -84,7 +84,9 @@ function runAssignment<T>(plan: WritePlan, assign: () => T | Promise<T>): T | Pr
   try {
     const result = assign();
     if (!(result instanceof Promise)) return result;
-    return awaitPersisted(plan, result, { phase: "lease", what: "its clock lease" }).catch(fail);
+    return awaitPersisted(plan, result, { phase: "lease", what: "its timestamp ceiling" }).catch(
+      fail,
+    );
   } catch (error) {
     return fail(error);
   }
