@@ -1,14 +1,14 @@
 import type { CollectionOperation } from "../collection-operation.ts";
 import type { ConfigHistory } from "../config-history.ts";
 import type { History, Operation, ReplicaState } from "../history.ts";
-import { splitIncarnations } from "./incarnations.ts";
+import { splitInstances } from "./write-instances.ts";
 import { KeyHistory } from "./key-history.ts";
 import { logicalWrites, type WritesOfKey } from "./logical-writes.ts";
 import { siblingHistories, type SiblingHistory } from "./sibling-history.ts";
 
 /**
  * A history indexed by key and version, built once for all checkers. `operations` and `writes` are
- * as clients see them; `keys` distinguishes the incarnations of one write.
+ * as clients see them; `keys` distinguishes the instances of one write.
  */
 export class IndexedHistory implements History {
   readonly operations: readonly Operation[];
@@ -32,7 +32,7 @@ export class IndexedHistory implements History {
     this.n = history.n;
     this.documents = history.documents;
     this.writes = logicalWrites(history);
-    const { operations, replicas } = splitIncarnations(history, this.writes);
+    const { operations, replicas } = splitInstances(history, this.writes);
     const expiries = firstExpiries(operations);
     for (const operation of operations) {
       if (this.identifiesExpired || !mayBeExpired(operation, expiries))

@@ -2,21 +2,21 @@ import type { History, Operation, Present, ReplicaState } from "../history.ts";
 import type { LogicalWrite, WritesOfKey } from "./logical-writes.ts";
 
 /**
- * The same history, in which each incarnation of a write, a pair (write, timestamp), has its own version
+ * The same history, in which each instance of a write, a pair (write, timestamp), has its own version
  * identity. A write that is retried while the outcome of its first attempt is unknown may get two timestamps.
  * The two are separate versions: each is ordered, read and superseded independently.
  *
- * An attempt or a get that returned a timestamp identifies that incarnation. If a version was seen with a timestamp
+ * An attempt or a get that returned a timestamp identifies that instance. If a version was seen with a timestamp
  * that no attempt returned, any attempt without a timestamp may have created it. It then counts as written from the
- * earliest call of those attempts, with an unknown outcome. This is sound: the acknowledgement of one incarnation is
+ * earliest call of those attempts, with an unknown outcome. This is sound: the acknowledgement of one instance is
  * never attributed to another, and at worst a call is assumed to be earlier than it was. Both only weaken the
  * guarantee that is checked. Likewise, an attempt without a timestamp may have created a version that a later attempt
  * found and returned, so it also counts among the attempts at that version.
  *
  * A write keeps its identity if it was attempted once, if its timestamp is never known, or if its bucket is `strong`,
- * where it takes effect only once. `no-late-effect` limits how late an incarnation may appear.
+ * where it takes effect only once. `no-late-effect` limits how late an instance may appear.
  */
-export function splitIncarnations(
+export function splitInstances(
   history: History,
   writes: ReadonlyMap<string, WritesOfKey>,
 ): History {
@@ -50,7 +50,7 @@ function* attemptsOf(split: ReadonlyMap<string, WritesOfKey>): Generator<Operati
   for (const writes of split.values()) {
     for (const [version, write] of writes) {
       for (const timestamp of write.timestamps) {
-        for (const attempt of sequencersOf(write, timestamp)) {
+        for (const attempt of creatorsOf(write, timestamp)) {
           const named = { ...renamed(attempt, split), version: nameOf(version, timestamp) };
           yield attempt.found === undefined ? named : { ...named, found: undefined };
         }
@@ -59,8 +59,8 @@ function* attemptsOf(split: ReadonlyMap<string, WritesOfKey>): Generator<Operati
   }
 }
 
-/** The attempts that may have created an incarnation. */
-function sequencersOf(write: LogicalWrite, timestamp: number | undefined): readonly Operation[] {
+/** The attempts that may have created an instance. */
+function creatorsOf(write: LogicalWrite, timestamp: number | undefined): readonly Operation[] {
   const claims = write.timestampedBy(timestamp);
   const others = write.withoutTimestamp;
   if (claims.length > 0) {

@@ -1,4 +1,4 @@
-// Each attempt of a retried write may get its own timestamp. The checkers treat each such "incarnation" as a separate
+// Each attempt of a retried write may get its own timestamp. The checkers treat each such "instance" as a separate
 // version, named like "a@5" for write "a" with timestamp 5.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 // Defaults: key "k", client 0, N=3 R=W=2. `refused` is a rejected put. `replicasHolding` takes each replica's final
@@ -7,7 +7,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { History, Operation } from "../../../../src/test-bench/checker/history.ts";
-import { splitIncarnations } from "../../../../src/test-bench/checker/indexed/incarnations.ts";
+import { splitInstances } from "../../../../src/test-bench/checker/indexed/write-instances.ts";
 import { logicalWrites } from "../../../../src/test-bench/checker/indexed/logical-writes.ts";
 import { monotonicReads } from "../../../../src/test-bench/checker/guarantees/monotonic-reads.ts";
 import { regular } from "../../../../src/test-bench/checker/guarantees/regular.ts";
@@ -18,7 +18,7 @@ import { get, history, replicasHolding, put, refused } from "./support/operation
 import { withoutTimestamps } from "./support/register-histories.ts";
 
 function split(recorded: History): History {
-  return splitIncarnations(recorded, logicalWrites(recorded));
+  return splitInstances(recorded, logicalWrites(recorded));
 }
 
 /** The [version, call time, outcome] of each operation after the split. The gets come first. */
@@ -30,7 +30,7 @@ function splitSummary(...operations: readonly Operation[]): readonly unknown[] {
   ]);
 }
 
-describe("splitIncarnations splits a retried write into one version per timestamp", () => {
+describe("splitInstances splits a retried write into one version per timestamp", () => {
   test("does not split a write with one attempt, even if it is seen with several timestamps", () => {
     const recorded = history(
       [put("a", 0), get("a", 1, 2, { timestamp: 5 })],
