@@ -3,10 +3,7 @@ import { KvClient } from "../../../src/client/client.ts";
 import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { kvMain } from "../../support/build-of.ts";
 import { previousRelease } from "../../support/previous-release/release.ts";
-import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
-import { startProxy } from "../../support/proxy/proxy.ts";
-import { NGINX } from "../../support/proxy/proxy-programs.ts";
 import { startDns } from "../nemesis/dns.ts";
 import { LoopDisk } from "../nemesis/loop-disk.ts";
 import type { Links } from "../../../src/test-bench/links/links.ts";
@@ -18,6 +15,7 @@ import type { Endpoint } from "../../../src/test-bench/drivers/quorate-connectio
 import { RETRYING, retryingEndpoint } from "../../../src/test-bench/drivers/quorate.ts";
 import { commitBuild } from "./commit-build.ts";
 import { addMember } from "./add-member.ts";
+import { launch, type Launched, type Teardown } from "./launch.ts";
 import { ReleaseChooser } from "./releases.ts";
 import { CoordinatorChurn } from "./coordinator-churn.ts";
 import { nodesOf, type RunOptions } from "./run-options.ts";
@@ -33,8 +31,7 @@ const HEALTH_POLL_MS = 100;
 const STATUS_TIMEOUT_MS = 1_000;
 
 /** The nodes of a run, their network and disks, and the client endpoints. */
-export interface Deployment extends AsyncDisposable {
-  readonly cluster: Cluster;
+export interface Deployment extends Launched {
   readonly nodes: readonly ClusterNode[];
   readonly links: Links | undefined;
   readonly clocks: WallClocks;
@@ -43,8 +40,6 @@ export interface Deployment extends AsyncDisposable {
   readonly endpoints: readonly Endpoint[];
   /** The endpoints that the run's clients use: the members, or the proxy in front of them. */
   readonly clientEndpoints: readonly Endpoint[];
-  /** The URLs of the initial members, or of the proxy in front of them. */
-  readonly urls: readonly string[];
   /**
    * Adds the extra node. Resolves when the members have accepted it, whether or not it has its data
    * yet.
@@ -63,71 +58,60 @@ export interface Deployment extends AsyncDisposable {
   isHealthy(opts?: { readonly withinMs?: number }): Promise<boolean>;
 }
 
-export async function deploy(options: RunOptions, needs: ReadonlySet<Need>): Promise<Deployment> {
-  const opened: (() => Promise<unknown> | void)[] = [];
-  const close = async (): Promise<void> => {
-    for (const end of opened.splice(0).toReversed()) await end();
-  };
-  try {
-    const parts = await open(options, needs, (end) => opened.push(end));
-    return { ...parts, [Symbol.asyncDispose]: close };
-  } catch (error) {
-    await close();
-    throw error;
-  }
-}
-
-async function open(
+export async function deploy(
   options: RunOptions,
   needs: ReadonlySet<Need>,
-  closeWith: (end: () => Promise<unknown> | void) => void,
-): Promise<Omit<Deployment, typeof Symbol.asyncDispose>> {
+  teardown: Teardown,
+): Promise<Deployment> {
   const ids = nodesOf(options);
   const members = ids.slice(0, options.nodes);
   const releases = options.releases === "mixed" ? randomReleases(members, options) : undefined;
   const build = options.commit === undefined ? undefined : await commitBuild(options.commit);
   const Client = build?.KvClient ?? KvClient;
-  const links = await openLinks(ids, needs, closeWith);
+  const links = await openLinks(ids, needs, teardown);
   const dns = needs.has("dns") && links instanceof Network ? await startDns(links, ids) : undefined;
-  closeWith(() => dns?.stop());
+  teardown.defer(() => dns?.stop());
   const passingIds = Array.from({ length: options.coordinators ?? 0 }, (_, i) => `c${i + 1}`);
   const clocks = new WallClocks([...ids, ...passingIds]);
-  closeWith(() => clocks[Symbol.dispose]());
+  teardown.defer(() => clocks[Symbol.dispose]());
   const disks = new Map<string, LoopDisk>();
   for (const id of needs.has("loop disks") ? ids : []) {
     const disk = new LoopDisk();
-    closeWith(() => disk[Symbol.dispose]());
+    teardown.defer(() => disk[Symbol.dispose]());
     disks.set(id, disk);
   }
-  const cluster = await startCluster({
-    nodes: members.length,
-    joiners: ids.length - members.length,
-    coordinators: passingIds.length,
-    nodeOptions: {
-      requestTimeoutMaxMs: String(REQUEST_TIMEOUT_MAX_MS),
-      // Releases before 0.7.0 reject this option.
-      ...(releases === undefined && { storageMemoryBytes: String(STORAGE_MEMORY_BYTES) }),
+  const { cluster, urls } = await launch(
+    {
+      nodes: members.length,
+      joiners: ids.length - members.length,
+      coordinators: passingIds.length,
+      nodeOptions: {
+        requestTimeoutMaxMs: String(REQUEST_TIMEOUT_MAX_MS),
+        // Releases before 0.7.0 reject this option.
+        ...(releases === undefined && { storageMemoryBytes: String(STORAGE_MEMORY_BYTES) }),
+      },
+      mutant: options.mutant,
+      main: build ? () => build.main : releases && ((id) => releases.next(id)),
+      execArgv: clocks.execArgv,
+      nodeEnv: (id) => clocks.env(id),
+      data: (id) => disks.get(id)?.data,
+      ...links?.placement,
+      ...dns?.placement,
+      nginx: options.through === "nginx" ? {} : undefined,
     },
-    mutant: options.mutant,
-    main: build ? () => build.main : releases && ((id) => releases.next(id)),
-    execArgv: clocks.execArgv,
-    nodeEnv: (id) => clocks.env(id),
-    data: (id) => disks.get(id)?.data,
-    ...links?.placement,
-    ...dns?.placement,
-  });
-  closeWith(() => cluster.stop());
+    teardown,
+  );
   const endpointOf = (node: string | undefined, url: string): Endpoint => {
     // Clients make one attempt, because a retry would hide exactly what a run looks for.
     const client = new Client({ endpoints: [url], attemptsMax: 1 });
-    closeWith(() => client.close());
+    teardown.defer(() => client.close());
     return { node, client };
   };
   const all = Object.values(cluster.nodes);
   const nodes = all.slice(0, ids.length);
   const endpoints = nodes.map(({ id, url }) => endpointOf(id, url));
   const passing = await CoordinatorChurn.start(all.slice(ids.length));
-  closeWith(() => passing.stop());
+  teardown.defer(() => passing.stop());
   const clientEndpoints = [
     ...endpoints.slice(0, members.length),
     ...passing.nodes.map(({ id, url }) => endpointOf(id, url)),
@@ -144,7 +128,7 @@ async function open(
     clocks,
     disks,
     endpoints,
-    urls: cluster.urls,
+    urls,
     settle: () => passing.settle(),
     async join() {
       for (const node of joiners) {
@@ -161,13 +145,10 @@ async function open(
       { length: RETRYING_CLIENTS },
       () => new Client({ ...RETRYING, endpoints: cluster.urls }),
     );
-    closeWith(() => Promise.all(clients.map((client) => client.close())));
+    teardown.defer(() => Promise.all(clients.map((client) => client.close())));
     return { ...own, clientEndpoints: clients.map(retryingEndpoint) };
   }
-  const upstreams = nodes.slice(0, options.nodes).map(({ url }) => new URL(url).host);
-  const front = await startProxy(NGINX, { upstreams });
-  closeWith(() => front.stop());
-  return { ...own, urls: [front.url], clientEndpoints: [endpointOf(undefined, front.url)] };
+  return { ...own, clientEndpoints: urls.map((url) => endpointOf(undefined, url)) };
 }
 
 function randomReleases(members: readonly string[], { seed, mutant }: RunOptions): ReleaseChooser {
@@ -179,16 +160,16 @@ function randomReleases(members: readonly string[], { seed, mutant }: RunOptions
 async function openLinks(
   ids: readonly string[],
   needs: ReadonlySet<Need>,
-  closeWith: (end: () => Promise<unknown> | void) => void,
+  teardown: Teardown,
 ): Promise<Links | undefined> {
   if (needs.has("namespaces")) {
     const network = new Network(ids);
-    closeWith(() => network[Symbol.dispose]());
+    teardown.defer(() => network[Symbol.dispose]());
     return network;
   }
   if (!needs.has("proxies")) return undefined;
   const proxies = await Proxies.start(ids);
-  closeWith(() => proxies[Symbol.asyncDispose]());
+  teardown.defer(() => proxies[Symbol.asyncDispose]());
   return proxies;
 }
 

@@ -29,7 +29,8 @@ import {
 } from "../../../src/test-bench/report/write-report.ts";
 import { availability, CORRECT_REFUSALS } from "./availability.ts";
 import { commandOf, nameOf, nodesOf, TIMEOUT_MS, type RunOptions } from "./run-options.ts";
-import type { CompletedRun, RecordedExit } from "./run.ts";
+import type { RecordedExit } from "./launch.ts";
+import type { CompletedRun } from "./run.ts";
 
 /**
  * The longest response time, in nanoseconds: the operation timeout plus an allowance for a busy

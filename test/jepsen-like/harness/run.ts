@@ -16,6 +16,7 @@ import { PlainCallers, type PlainCallerResult } from "../workload/plain-callers.
 import { Subscriber, type SubscriptionResult } from "../workload/subscriber.ts";
 import { WORKLOADS } from "../../../src/test-bench/workload/workloads.ts";
 import { deploy, type Deployment } from "./deployment.ts";
+import { recordExits, Teardown, type RecordedExit } from "./launch.ts";
 import { Load } from "../../../src/test-bench/workload/load.ts";
 import { faultsNamed } from "./needs.ts";
 import { readBack } from "../../../src/test-bench/workload/read-back.ts";
@@ -39,17 +40,6 @@ const REPAIR_POLL_MS = 500;
 
 /** The fraction of the fault phase that passes before the extra node joins. */
 const BEFORE_JOIN_SHARE = 0.25;
-
-/** How a node's process exited. */
-export interface RecordedExit {
-  readonly node: string;
-  /** On the clock of the history. */
-  readonly at: number;
-  /** `code 1`, `SIGKILL`. */
-  readonly how: string;
-  /** A fault or the harness killed the process, or did something that may make it exit. */
-  readonly expected: boolean;
-}
 
 /** What is known of a run beyond what is in its files. */
 export interface CompletedRun {
@@ -87,7 +77,8 @@ export async function runOnce(
   if (workload === undefined) throw new Error(`there is no workload '${options.workload}'`);
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, HISTORY_FILE), "");
-  await using deployment = await deploy(options, needs);
+  await using teardown = new Teardown();
+  const deployment = await deploy(options, needs, teardown);
   const { nodes, cluster, endpoints } = deployment;
   const rng = new SeededRng(options.seed);
   const recorder = new Recorder(folder);
@@ -211,17 +202,6 @@ async function explainAll(
     if (explained?.replicas.some(({ answer }) => answer !== "ok") === true) return false;
   }
   return true;
-}
-
-/** @returns a list that grows with every process exit. */
-function recordExits(nodes: Deployment["nodes"], recorder: Recorder): readonly RecordedExit[] {
-  const exits: RecordedExit[] = [];
-  for (const node of nodes) {
-    node.onExit = ({ code, signal }, { expected }) => {
-      exits.push({ node: node.id, at: recorder.now(), how: signal ?? `code ${code}`, expected });
-    };
-  }
-  return exits;
 }
 
 /** Ends the remaining faults and restarts the nodes that have exited. */
