@@ -1,9 +1,8 @@
 /** The ways in which a service can call a cluster that has a frozen node. */
 import { Agent, request } from "undici";
 import { etcdDriver } from "../../src/test-bench/drivers/etcd.ts";
-import { freePorts } from "../../test/support/processes/free-ports.ts";
+import { launchNginx } from "../../test/jepsen-like/harness/launch.ts";
 import type { Store } from "../clients/store.ts";
-import { frontedConf, startNginx } from "../contenders/nginx.ts";
 
 /** The default of `KvClient`. */
 const TIMEOUT_MS = 5_000;
@@ -28,11 +27,8 @@ export function plainHttp(urls: readonly string[], bucket: string): Store {
 
 /** Plain HTTP through a new nginx with the generated configuration. */
 export async function throughNginx(urls: readonly string[], bucket: string): Promise<Store> {
-  const [port = 0] = await freePorts(1);
-  const url = `http://127.0.0.1:${port}`;
-  const hosts = urls.map((it) => new URL(it).host);
-  const nginx = await startNginx(frontedConf({ port, hosts }), url);
-  const store = plainHttp([url], bucket);
+  const nginx = await launchNginx(urls);
+  const store = plainHttp([nginx.url], bucket);
   return { ...store, close: () => Promise.all([store.close(), nginx.stop()]) };
 }
 

@@ -1,11 +1,11 @@
-import type { Mode } from "../../src/core/buckets/bucket.ts";
-import { peerAddressOf, startCluster, type Cluster } from "../../test/support/processes/cluster.ts";
+import { launch, watchHealth, type Teardown } from "../../test/jepsen-like/harness/launch.ts";
+import { peerAddressOf, type Cluster } from "../../test/support/processes/cluster.ts";
 import type { ClusterNode } from "../../test/support/processes/cluster-node.ts";
 import { KV_PATH } from "../../test/support/processes/real-kv.ts";
 import { metricsOf } from "../../test/support/processes/scrape.ts";
 import { KV_FLAGS } from "../contenders/quorate.ts";
 import { ClientApplication } from "../steady/client-application.ts";
-import { CountedKey } from "../steady/key.ts";
+import { RecordedKey, type KeyOptions } from "../steady/key.ts";
 import { Operator } from "../steady/operator.ts";
 import { SteadyLoad } from "../steady/steady-load.ts";
 import type { MembersOptions } from "./options.ts";
@@ -18,8 +18,10 @@ export interface Size {
   readonly joiners: number;
 }
 
+type BucketKind = Pick<KeyOptions, "mode" | "sizes">;
+
 /** A cluster under load, and the steps by which an operator changes it. */
-export class Course implements AsyncDisposable {
+export class Course {
   readonly steps: Step[] = [];
   readonly #cluster: Cluster;
   readonly #options: MembersOptions;
@@ -27,24 +29,31 @@ export class Course implements AsyncDisposable {
   readonly #load: SteadyLoad;
   #serving: readonly string[];
 
-  private constructor(cluster: Cluster, options: MembersOptions) {
+  private constructor(cluster: Cluster, options: MembersOptions, teardown: Teardown) {
     this.#cluster = cluster;
     this.#options = options;
     this.#serving = cluster.urls;
     this.#application = new ClientApplication(cluster.urls);
-    const keys = this.#keysOf("default", "lww");
-    this.#load = new SteadyLoad({ rate: options.rate, keys }, this.#application);
+    const keys = this.#keysOf("default", { mode: "lww" });
+    this.#load = new SteadyLoad(
+      { rate: options.rate, keys },
+      { application: this.#application, health: watchHealth(cluster) },
+    );
+    teardown.defer(() => this.#application[Symbol.asyncDispose]());
+    teardown.defer(() => this.#load.stop());
   }
 
-  static async begin({ nodes, joiners }: Size, options: MembersOptions): Promise<Course> {
+  static async begin(
+    { nodes, joiners }: Size,
+    options: MembersOptions,
+    teardown: Teardown,
+  ): Promise<Course> {
     const requestTimeoutMaxMs = String(options.requestTimeoutMaxMs);
-    const cluster = await startCluster({
-      nodes,
-      joiners,
-      nodeOptions: { requestTimeoutMaxMs },
-      execArgv: KV_FLAGS,
-    });
-    return new Course(cluster, options);
+    const { cluster } = await launch(
+      { nodes, joiners, nodeOptions: { requestTimeoutMaxMs }, execArgv: KV_FLAGS },
+      teardown,
+    );
+    return new Course(cluster, options, teardown);
   }
 
   /** The operator, who uses the same nodes as the clients. */
@@ -71,44 +80,37 @@ export class Course implements AsyncDisposable {
   }
 
   /** Clients use it from now on. */
-  async createBucket(name: string, mode: Mode, ...flags: readonly string[]): Promise<void> {
-    await this.operator.run("bucket", "create", name, "--mode", mode, ...flags);
-    this.#load.add(this.#keysOf(name, mode));
+  async createBucket(name: string, kind: BucketKind, ...flags: readonly string[]): Promise<void> {
+    await this.operator.run("bucket", "create", name, "--mode", kind.mode, ...flags);
+    this.#load.add(this.#keysOf(name, kind));
   }
 
   /** Writes all keys and warms up the JIT before measuring. */
   async warmUp(): Promise<void> {
     await this.#load.fill();
-    this.#load.take();
   }
 
   /** @param isHealthy whether nothing is wrong in the end */
   async step(name: string, act: () => Promise<unknown>, { isHealthy = true } = {}): Promise<void> {
-    this.#load.take();
+    this.#load.reset();
     const before = await this.#copied();
     const began = performance.now();
     await act();
     const tookSeconds = (performance.now() - began) / 1_000;
     const healthySeconds = isHealthy ? await this.operator.untilHealthy() : null;
-    const missing = await this.#load.missing();
+    const verified = await this.#load.verify();
     const copiedBytes = grownBy(before, await this.#copied());
     const times = { tookSeconds, healthySeconds };
-    const step = { name, ...times, copiedBytes, missing, ...this.#load.take() };
+    const step = { name, ...times, copiedBytes, ...verified };
     this.steps.push(step);
     console.error(linesOf(step));
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#load.stop();
-    await this.#application[Symbol.asyncDispose]();
-    await this.#cluster.stop();
-  }
-
-  #keysOf(bucket: string, mode: Mode): readonly CountedKey[] {
+  #keysOf(bucket: string, kind: BucketKind): readonly RecordedKey[] {
     const { keys, valueBytes } = this.#options;
     return Array.from(
       { length: keys },
-      (_, nth) => new CountedKey({ bucket, name: `key-${nth}` }, { mode, valueBytes }),
+      (_, nth) => new RecordedKey({ bucket, name: `key-${nth}` }, { ...kind, valueBytes }),
     );
   }
 

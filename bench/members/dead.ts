@@ -1,14 +1,16 @@
 import { rm } from "node:fs/promises";
+import { Teardown } from "../../test/jepsen-like/harness/launch.ts";
 import { Course } from "./course.ts";
 import type { MembersOptions } from "./options.ts";
 import type { Step } from "./results.ts";
 
 /** A five-node cluster loses a disk, then a node permanently, and keeps changing without it. */
 export async function changeWithoutDead(options: MembersOptions): Promise<readonly Step[]> {
-  await using course = await Course.begin({ nodes: 5, joiners: 1 }, options);
+  await using teardown = new Teardown();
+  const course = await Course.begin({ nodes: 5, joiners: 1 }, options, teardown);
   const [n2, n4] = [course.node("n2"), course.node("n4")];
   // One of four replicas may be down, with R=3 as with R=2.
-  await course.createBucket("carts", "siblings", "--n", "4");
+  await course.createBucket("carts", { mode: "siblings", sizes: { n: 4, r: 2, w: 3 } }, "--n", "4");
   await course.warmUp();
   await course.step("n2 loses its disk and is whole again", async () => {
     await n2.kill();
@@ -18,7 +20,7 @@ export async function changeWithoutDead(options: MembersOptions): Promise<readon
   });
   const isHealthy = false;
   await course.step("n4 is killed", () => n4.kill(), { isHealthy });
-  await course.step("a bucket is created", () => course.createBucket("jobs", "strong"), {
+  await course.step("a bucket is created", () => course.createBucket("jobs", { mode: "strong" }), {
     isHealthy,
   });
   await course.step(

@@ -1,15 +1,17 @@
+import { Teardown } from "../../test/jepsen-like/harness/launch.ts";
 import { Course } from "./course.ts";
 import type { MembersOptions } from "./options.ts";
 import type { Step } from "./results.ts";
 
 /** A cluster grows from one node to five, then decommissions two, including its first. */
 export async function grow(options: MembersOptions): Promise<readonly Step[]> {
-  await using course = await Course.begin({ nodes: 1, joiners: 4 }, options);
+  await using teardown = new Teardown();
+  const course = await Course.begin({ nodes: 1, joiners: 4 }, options, teardown);
   const plan = async (...change: readonly string[]): Promise<void> => {
     await course.operator.run("plan", "make", ...change, "--yes", "--wait");
   };
-  await course.createBucket("carts", "siblings", "--n", "1");
-  await course.createBucket("jobs", "strong", "--n", "1");
+  await course.createBucket("carts", { mode: "siblings" }, "--n", "1");
+  await course.createBucket("jobs", { mode: "strong" }, "--n", "1");
   await course.warmUp();
   await course.step("one node becomes three, and N=3 in default", async () => {
     await plan("--add", await course.startNew("n2", "n3"));

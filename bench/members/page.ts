@@ -1,5 +1,6 @@
 import { htmlPage, paragraph, shortNumber, table } from "../../src/test-bench/report/markup.ts";
 import { machineText } from "../machine.ts";
+import { failuresOf } from "../steady/steady-load.ts";
 import type { Members, Step } from "./results.ts";
 
 const HEAD = [
@@ -43,10 +44,6 @@ export function linesOf(step: Step): string {
   return [`${name}: ${figures.join("; ")}`, ...failuresOf(step).map((text) => `  ${text}`)].join(
     "\n",
   );
-}
-
-function failuresOf({ failures }: Step): readonly string[] {
-  return Object.entries(failures).map(([kind, count]) => `${count} × ${kind}`);
 }
 
 function cellsOf(step: Step): readonly string[] {

@@ -1,9 +1,9 @@
 import type { Machine } from "../machine.ts";
-import type { Tally } from "../steady/steady-load.ts";
+import type { Verified } from "../steady/steady-load.ts";
 import type { MembersOptions, ScenarioName } from "./options.ts";
 
 /** One operator action, with the clients' results until all keys had been read after it. */
-export interface Step extends Tally {
+export interface Step extends Verified {
   readonly name: string;
   /** The time until the operator's command exited. */
   readonly tookSeconds: number;
@@ -11,8 +11,6 @@ export interface Step extends Tally {
   readonly healthySeconds: number | null;
   /** What nodes copied from each other meanwhile. */
   readonly copiedBytes: number;
-  /** Keys that hold neither the last write that was acknowledged nor a later one. */
-  readonly missing: number;
 }
 
 export interface Scenario {

@@ -1,6 +1,7 @@
 import { machineText } from "../machine.ts";
 import { linePlot } from "../report/lines.ts";
 import { htmlPage, paragraph, shortNumber, table } from "../../src/test-bench/report/markup.ts";
+import { failuresOf } from "../steady/steady-load.ts";
 import { LIMITS } from "./judge.ts";
 import type { Soak } from "./run.ts";
 
@@ -10,6 +11,7 @@ export function pageOf(soak: Soak): string {
   return htmlPage("Quorate under a long load", [
     paragraph(`${machineText(machine)}.`),
     paragraph(summaryOf(soak)),
+    ...failuresOf(soak.checked).map((it) => paragraph(it)),
     table(
       ["node", "gauge", "middle third", "last third", "verdict"],
       judgements.map(({ node, gauge, before, after, verdict }) => [

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { KvClient, KvError, type WriteResult } from "../../src/client/client.ts";
-import type { Application } from "./application.ts";
-import type { Acknowledged, CountedKey, Found, Write } from "./key.ts";
+import { timestampOfDot } from "../../src/test-bench/drivers/quorate-connection.ts";
+import type { Acknowledged, Application, Found, KeyName, Write } from "./application.ts";
 
 /** Uses the TypeScript client as docs/reference/client.md says. */
 export class ClientApplication implements Application, AsyncDisposable {
@@ -22,15 +22,19 @@ export class ClientApplication implements Application, AsyncDisposable {
     await this.#client.close();
   }
 
-  async get({ bucket, name }: CountedKey): Promise<Found | undefined> {
+  async get({ bucket, name }: KeyName): Promise<Found> {
     const reading = await this.#client.get(name, { bucket }).catch(rethrow);
-    if (reading.kind === "absent") return undefined;
+    if (reading.kind === "absent") return { values: [] };
     const { etag, context } = reading;
-    const siblings = reading.kind === "siblings" ? reading.siblings : [reading];
-    return { etag, context, bodies: siblings.map((sibling) => sibling.text() ?? "") };
+    if (reading.kind === "value") return { etag, context, values: [{ body: reading.value }] };
+    const values = reading.siblings.map(({ value, version }) => ({
+      body: value ?? new Uint8Array(),
+      timestamp: timestampOfDot(version),
+    }));
+    return { etag, context, values };
   }
 
-  async put({ bucket, name }: CountedKey, { conditions, body }: Write): Promise<Acknowledged> {
+  async put({ bucket, name }: KeyName, { conditions, body }: Write): Promise<Acknowledged> {
     const options = { ...conditions, bucket, writeId: randomUUID() };
     const put = (isRetry: boolean): Promise<WriteResult> =>
       this.#client.put(name, body, { ...options, isRetry });
@@ -43,7 +47,7 @@ export class ClientApplication implements Application, AsyncDisposable {
       })
       .catch(rethrow);
     const { etag, context, attempts } = written;
-    return { etag, context, isRepeated: isInDoubt || attempts > 1 };
+    return { etag, context, attempts: attempts + (isInDoubt ? 1 : 0) };
   }
 }
 

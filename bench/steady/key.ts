@@ -1,117 +1,138 @@
-import type { Mode } from "../../src/core/buckets/bucket.ts";
-import { randomText } from "../load/values.ts";
+import { SIBLINGS_MAX, type Mode } from "../../src/core/buckets/bucket.ts";
+import { checkAll } from "../../src/test-bench/checker/check-all.ts";
+import { checkersFor } from "../../src/test-bench/checker/checkers-for.ts";
+import type { CollectionSizes } from "../../src/test-bench/checker/collection-operation.ts";
+import type { Finding, Operation } from "../../src/test-bench/checker/history.ts";
+import { seen, timestampOf } from "../../src/test-bench/drivers/quorate-connection.ts";
+import { withoutReplicas } from "../../src/test-bench/run/check-run.ts";
+import { operationsOf, type Plan } from "../../src/test-bench/workload/session.ts";
+import { valueOf, versionOf } from "../../src/test-bench/workload/value.ts";
+import type { BucketSettings, Observed } from "../../src/test-bench/workload/versioned.ts";
+import type { Application, Conditions, Found, KeyName } from "./application.ts";
 
-/** The length of the counter at the start of a value, before the padding. */
-const COUNT_CHARS = 12;
+/** The checkers only ask which quorums overlap, so these stand for the majorities of any N. */
+const MAJORITIES = { n: 3, r: 2, w: 2 };
+const SIBLINGS = { blindWrites: "overwrite", siblingsMax: SIBLINGS_MAX } as const;
 
-/** The options of the TypeScript client that tie a write to the preceding version. */
-export interface Conditions {
-  readonly ifAbsent?: true;
-  readonly ifMatch?: string | undefined;
-  readonly context?: string | undefined;
+export interface KeyOptions {
+  readonly mode: Mode;
+  readonly valueBytes: number;
+  /** The weakest quorums that the bucket has during the run. Default: majorities. */
+  readonly sizes?: CollectionSizes | undefined;
 }
 
-export interface Write {
-  readonly conditions: Conditions;
-  readonly body: string;
-}
-
-/** What a response reports about a version. */
-export interface Version {
-  readonly etag: string | undefined;
-  readonly context: string | undefined;
-}
-
-/** The response to a write. */
-export interface Acknowledged extends Version {
-  /** Whether it took more than one attempt under its write id. */
-  readonly isRepeated: boolean;
-}
-
-export interface Found extends Version {
-  /** Several: siblings. */
-  readonly bodies: readonly string[];
-}
-
-/** A key that one writer at a time increments: each value is the sequence number of its write. */
-export class CountedKey {
+/** A key with one writer at a time, and its history. Each request is a client of its own, with a unique number. */
+export class RecordedKey implements KeyName {
   readonly bucket: string;
   readonly name: string;
-  readonly #mode: Mode;
+  readonly #settings: BucketSettings;
   readonly #valueBytes: number;
-  /** Number of the last write that was sent, and of the last one that was acknowledged. */
-  #sent = 0;
-  #acknowledged = 0;
-  #isWriting = false;
-  /** Whether a write may have been applied twice, which leaves siblings. */
-  #wasRepeated = false;
-  /** The conditions for the next write; undefined if a read must come first. */
-  #conditions: Conditions | undefined;
+  readonly #operations: Operation[] = [];
+  #writing: Promise<unknown> | undefined;
+  #lastSent: string | undefined;
+  /** What the next write follows; undefined if a read must come first. */
+  #after: Observed | undefined = {};
 
-  constructor(
-    { bucket, name }: { readonly bucket: string; readonly name: string },
-    { mode, valueBytes }: { readonly mode: Mode; readonly valueBytes: number },
-  ) {
+  constructor({ bucket, name }: KeyName, { mode, valueBytes, sizes = MAJORITIES }: KeyOptions) {
     this.bucket = bucket;
     this.name = name;
-    this.#mode = mode;
+    this.#settings = { mode, ...sizes, ...(mode === "siblings" && { siblings: SIBLINGS }) };
     this.#valueBytes = valueBytes;
-    this.#conditions = mode === "strong" ? { ifAbsent: true } : {};
   }
 
-  get acknowledged(): number {
-    return this.#acknowledged;
+  get isWritable(): boolean {
+    return this.#writing === undefined && this.#after !== undefined;
   }
 
-  /**
-   * @returns the next write, or undefined if one is in flight or the result of the last one is
-   * unknown.
-   */
-  beginWrite(): Write | undefined {
-    if (this.#isWriting || this.#conditions === undefined) return undefined;
-    this.#isWriting = true;
-    this.#sent += 1;
-    const conditions = this.#conditions;
-    this.#conditions = undefined;
+  /** The key must be writable. @returns the number of attempts */
+  put(application: Application, client: number): Promise<number> {
+    const written = this.#put(application, client).finally(() => (this.#writing = undefined));
+    this.#writing = written.catch(() => undefined);
+    return written;
+  }
+
+  async get(application: Application, client: number): Promise<void> {
+    const found = await this.#record(client, { kind: "get" }, async () =>
+      this.#observe(await application.get(this)),
+    );
+    const isCurrent = found.siblings?.some(({ version }) => version === this.#lastSent) === true;
+    if (isCurrent && this.#writing === undefined) this.#after ??= found;
+  }
+
+  /** Checks the history so far. */
+  async check(): Promise<readonly Finding[]> {
+    // A write is recorded when it ends, but a read may have returned it already.
+    while (this.#writing !== undefined) await this.#writing;
+    const history = { operations: this.#operations, replicas: [] };
+    return checkAll(history, checkersFor(history).map(withoutReplicas));
+  }
+
+  async #put(application: Application, client: number): Promise<number> {
+    const { mode } = this.#settings;
+    const after = this.#after ?? {};
+    const version = String(client);
+    this.#after = undefined;
+    this.#lastSent = version;
+    const write = {
+      conditions: conditionsOf(mode, after),
+      body: valueOf(version, this.#valueBytes),
+    };
+    const condition =
+      mode === "strong" ? { version: after.version, timestamp: after.timestamp } : undefined;
+    const plan = { kind: "put", version, condition, context: after.context } as const;
+    const written = await this.#record(client, plan, async () => {
+      const { etag, context, attempts } = await application.put(this, write);
+      return { version, timestamp: timestampOf(etag), revision: etag, context, attempts };
+    });
+    // The response to a retry may not reflect what the first attempt left; the next read does.
+    if (written.attempts === 1 || mode !== "siblings") this.#after = written;
+    return written.attempts;
+  }
+
+  async #record<T extends Observed>(
+    client: number,
+    request: Omit<Plan, "key">,
+    perform: () => Promise<T>,
+  ): Promise<T> {
+    const plan = { ...request, key: `${this.bucket}/${this.name}` };
+    const call = performance.now();
+    try {
+      const result = await perform();
+      const timed = { client, call, end: performance.now(), outcome: "ok" } as const;
+      this.#operations.push(...operationsOf(plan, { timed, result }, this.#settings));
+      return result;
+    } catch (error) {
+      const timed = { client, call, end: undefined, outcome: "unknown" } as const;
+      const failure = { code: "failed", outcome: "unknown", attempts: 2 } as const;
+      this.#operations.push(...operationsOf(plan, { timed, failure }, this.#settings));
+      throw error;
+    }
+  }
+
+  /** @throws for what the checkers cannot see: they know neither the size of a value, nor that there is one writer. */
+  #observe({ etag, context, values }: Found): Observed {
+    const siblings = values.map(({ body, timestamp = timestampOf(etag) ?? 0 }) => {
+      const version = versionOf(body);
+      if (body.length !== Math.max(this.#valueBytes, `${version}\n`.length))
+        throw new Error("the value is damaged");
+      return seen(version, { timestamp, writeId: version });
+    });
+    const isInDoubt = ({ kind, outcome }: Operation): boolean =>
+      kind === "put" && outcome === "unknown";
+    if (siblings.length > 1 && !this.#operations.some(isInDoubt))
+      throw new Error("there are siblings of one writer");
+    const [only] = this.#settings.mode === "siblings" ? [] : siblings;
     return {
-      conditions,
-      body: String(this.#sent)
-        .padEnd(COUNT_CHARS)
-        .padEnd(this.#valueBytes, randomText(this.#valueBytes)),
+      version: only?.version,
+      timestamp: only?.timestamp,
+      revision: etag,
+      context,
+      siblings,
     };
   }
+}
 
-  /** @param written undefined: there was no acknowledgement. */
-  endWrite(written: Acknowledged | undefined): void {
-    this.#isWriting = false;
-    this.#wasRepeated ||= written?.isRepeated ?? true;
-    if (written === undefined) return;
-    this.#acknowledged = this.#sent;
-    // The response to a retry may not reflect what the first attempt left; the next read does.
-    if (written.isRepeated && this.#mode === "siblings") return;
-    this.#conditions = this.#conditionsOf(written);
-  }
-
-  /**
-   * Checks a read that began when `acknowledged` was the last acknowledged write. @returns the
-   * violation, if any
-   */
-  judge(acknowledged: number, found: Found | undefined): string | undefined {
-    const bodies = found?.bodies ?? [];
-    const count = Math.max(0, ...bodies.map((body) => Number(body.slice(0, COUNT_CHARS))));
-    if (found !== undefined && !this.#isWriting && count === this.#sent) {
-      this.#conditions ??= this.#conditionsOf(found);
-    }
-    if (!(count >= acknowledged)) return "an acknowledged write is missing";
-    if (count > this.#sent) return "nobody wrote what was read";
-    if (bodies.length > 1 && !this.#wasRepeated) return "there are siblings of one writer";
-    return bodies.some((body) => body.length !== this.#valueBytes)
-      ? "the value is not whole"
-      : undefined;
-  }
-
-  #conditionsOf({ etag, context }: Version): Conditions {
-    if (this.#mode === "strong") return { ifMatch: etag };
-    return this.#mode === "siblings" ? { context } : {};
-  }
+function conditionsOf(mode: Mode, { version, revision, context }: Observed): Conditions {
+  if (mode === "strong") return version === undefined ? { ifAbsent: true } : { ifMatch: revision };
+  return mode === "siblings" ? { context } : {};
 }

@@ -1,17 +1,20 @@
 import { performance } from "node:perf_hooks";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
+import { VIOLATIONS_MAX } from "../../src/test-bench/checker/evidence.ts";
+import type { Finding } from "../../src/test-bench/checker/history.ts";
+import { meaningOf } from "../../src/test-bench/checker/meanings.ts";
 import type { Application } from "./application.ts";
-import type { CountedKey, Write } from "./key.ts";
+import type { RecordedKey } from "./key.ts";
 
 const WRITE_SHARE = 0.5;
 /** How many keys are read or written concurrently, in addition to the load. */
 const AT_A_TIME = 8;
 
-/** The clients' results since the last tally. */
+/** The clients' results since the last reset. */
 export interface Tally {
   readonly seconds: number;
   readonly requests: number;
-  /** The count of each kind of failure. */
+  /** The count of each kind of failed request, and of each checker's violations. */
   readonly failures: Readonly<Record<string, number>>;
   /** Writes that a response asked to retry under the same write id, and that then succeeded. */
   readonly again: number;
@@ -20,17 +23,38 @@ export interface Tally {
   readonly lateMs: number;
 }
 
-/**
- * An open loop: requests are due at fixed times, whether or not earlier ones have completed. Each
- * read is checked against what was acknowledged before it began.
- */
+export interface Verified extends Tally {
+  /** Keys that could not be read, or on which a checker found a new violation, such as a lost write. */
+  readonly missing: number;
+  /** The checkers' descriptions of the first violations. */
+  readonly violations: readonly string[];
+}
+
+export interface LoadModules {
+  readonly application: Application;
+  /** Checks the nodes' processes. */
+  readonly health: () => Finding;
+}
+
+export function isSound({ failures, missing }: Verified): boolean {
+  return missing === 0 && Object.keys(failures).length === 0;
+}
+
+export function failuresOf({ failures, violations }: Verified): readonly string[] {
+  return [...Object.entries(failures).map(([kind, count]) => `${count} × ${kind}`), ...violations];
+}
+
+/** An open loop: requests are due at fixed times, whether or not earlier ones have completed. */
 export class SteadyLoad {
   readonly #application: Application;
-  readonly #keys: CountedKey[];
+  readonly #health: () => Finding;
+  readonly #reported = new Set<string>();
+  readonly #keys: RecordedKey[];
   readonly #underWay = new Set<Promise<unknown>>();
   readonly #running: Promise<void>;
   #isStopped = false;
   #began = performance.now();
+  #clients = 0;
   #requests = 0;
   #failures = new Map<string, number>();
   #again = 0;
@@ -38,52 +62,66 @@ export class SteadyLoad {
   #lateMs = 0;
 
   constructor(
-    { rate, keys }: { readonly rate: number; readonly keys: readonly CountedKey[] },
-    application: Application,
+    { rate, keys }: { readonly rate: number; readonly keys: readonly RecordedKey[] },
+    { application, health }: LoadModules,
   ) {
+    this.#health = health;
     this.#application = application;
     this.#keys = [...keys];
     this.#running = this.#run(rate);
   }
 
-  add(keys: readonly CountedKey[]): void {
+  add(keys: readonly RecordedKey[]): void {
     this.#keys.push(...keys);
   }
 
-  take(): Tally {
-    const now = performance.now();
-    const tally = {
-      seconds: (now - this.#began) / 1_000,
-      requests: this.#requests,
-      failures: Object.fromEntries(this.#failures),
-      again: this.#again,
-      longestMs: this.#longestMs,
-      lateMs: this.#lateMs,
-    };
-    this.#began = now;
+  /** Begins a new tally. */
+  reset(): void {
+    this.#began = performance.now();
     this.#requests = this.#again = this.#longestMs = this.#lateMs = 0;
     this.#failures = new Map();
-    return tally;
   }
 
   /** Writes every key, alongside the load. */
   async fill(): Promise<void> {
     await this.#each(async (key) => {
-      const write = key.beginWrite();
-      if (write !== undefined) await this.#write(key, write);
+      if (key.isWritable) await this.#write(key);
     });
   }
 
-  /**
-   * Reads every key, alongside the load. @returns how many have neither the acknowledged write nor
-   * a later one
-   */
-  async missing(): Promise<number> {
-    let missing = 0;
+  /** Reads every key, alongside the load. @returns those whose read failed */
+  async readAll(): Promise<Set<RecordedKey>> {
+    const unread = new Set<RecordedKey>();
     await this.#each(async (key) => {
-      if (!(await this.#read(key))) missing += 1;
+      if (!(await this.#read(key))) unread.add(key);
     });
-    return missing;
+    return unread;
+  }
+
+  /** Reads every key, and runs the checkers. The load continues, but its figures leave out the time of checking. */
+  async verify(): Promise<Verified> {
+    const missing = await this.readAll();
+    const figures = {
+      seconds: (performance.now() - this.#began) / 1_000,
+      requests: this.#requests,
+      again: this.#again,
+      longestMs: this.#longestMs,
+      lateMs: this.#lateMs,
+    };
+    const violations = this.#countNew(this.#health());
+    for (const key of this.#keys) {
+      const found = (await key.check()).flatMap((it) => this.#countNew(it));
+      if (found.length > 0) missing.add(key);
+      violations.push(...found);
+      await nextTurn();
+    }
+    const failures = Object.fromEntries(this.#failures);
+    return {
+      ...figures,
+      failures,
+      missing: missing.size,
+      violations: violations.slice(0, VIOLATIONS_MAX),
+    };
   }
 
   async stop(): Promise<void> {
@@ -107,7 +145,7 @@ export class SteadyLoad {
     }
   }
 
-  async #each(use: (key: CountedKey) => Promise<void>): Promise<void> {
+  async #each(use: (key: RecordedKey) => Promise<void>): Promise<void> {
     const keys = this.#keys.values();
     const worker = async (): Promise<void> => {
       for (const key of keys) await use(key);
@@ -118,40 +156,45 @@ export class SteadyLoad {
   #one(): Promise<unknown> {
     const key = this.#keys[Math.floor(Math.random() * this.#keys.length)];
     if (key === undefined) throw new Error("there are keys");
-    const write = Math.random() < WRITE_SHARE ? key.beginWrite() : undefined;
-    return write === undefined ? this.#read(key) : this.#write(key, write);
+    return Math.random() < WRITE_SHARE && key.isWritable ? this.#write(key) : this.#read(key);
   }
 
-  async #write(key: CountedKey, write: Write): Promise<void> {
-    const written = await this.#request("PUT", () => this.#application.put(key, write));
-    key.endWrite(written);
-    if (written?.isRepeated === true) this.#again += 1;
+  #write(key: RecordedKey): Promise<boolean> {
+    return this.#request("PUT", async (client) => {
+      if ((await key.put(this.#application, client)) > 1) this.#again += 1;
+    });
   }
 
-  /** @returns whether the read returned the last acknowledged write or a later one */
-  async #read(key: CountedKey): Promise<boolean> {
-    const { acknowledged } = key;
-    const read = await this.#request("GET", async () => ({
-      found: await this.#application.get(key),
-    }));
-    if (read === undefined) return false;
-    const wrong = key.judge(acknowledged, read.found);
-    if (wrong !== undefined) this.#fail(`GET: ${wrong}`);
-    return wrong === undefined;
+  #read(key: RecordedKey): Promise<boolean> {
+    return this.#request("GET", (client) => key.get(this.#application, client));
   }
 
-  /** @returns undefined if it failed, which is counted */
-  async #request<T>(method: "GET" | "PUT", send: () => Promise<T>): Promise<T | undefined> {
+  /** @returns whether it succeeded. A failure is counted. */
+  async #request(method: "GET" | "PUT", send: (client: number) => Promise<void>): Promise<boolean> {
     const began = performance.now();
     this.#requests += 1;
     try {
-      return await send();
+      await send(this.#clients++);
+      return true;
     } catch (error) {
       this.#fail(`${method}: ${error instanceof Error ? error.message : String(error)}`);
-      return undefined;
+      return false;
     } finally {
       this.#longestMs = Math.max(this.#longestMs, performance.now() - began);
     }
+  }
+
+  /** Each check covers the whole run, so it finds earlier violations again. @returns the new ones */
+  #countNew({ checker, verdict, violations }: Finding): string[] {
+    if (verdict === "unknown") this.#fail(`undecided (${checker})`);
+    const fresh = violations
+      .map(({ key, sentence }) => `${key}: ${sentence}`)
+      .filter((it) => !this.#reported.has(it));
+    for (const text of fresh) {
+      this.#reported.add(text);
+      this.#fail(`${meaningOf(checker)} (${checker})`);
+    }
+    return fresh;
   }
 
   #fail(kind: string): void {

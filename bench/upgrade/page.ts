@@ -1,5 +1,6 @@
 import { machineText } from "../machine.ts";
 import { htmlPage, paragraph, table } from "../../src/test-bench/report/markup.ts";
+import { failuresOf } from "../steady/steady-load.ts";
 import type { Stage, Upgrade } from "./results.ts";
 
 const HEAD = [
@@ -21,9 +22,7 @@ export function pageOf({ machine, options, stages }: Upgrade): string {
       `${options.rate} requests/s, half of them writes, through nginx over TLS, while one node after the other changes its release.`,
     ),
     table(HEAD, stages.map(cellsOf)),
-    ...stages.flatMap(({ name, failures }) =>
-      Object.entries(failures).map(([kind, count]) => paragraph(`${name}: ${count} × ${kind}`)),
-    ),
+    ...stages.flatMap((stage) => failuresOf(stage).map((it) => paragraph(`${stage.name}: ${it}`))),
   ]);
 }
 
@@ -31,7 +30,7 @@ export function pageOf({ machine, options, stages }: Upgrade): string {
 export function linesOf(stage: Stage): string {
   const [name = "", ...cells] = cellsOf(stage);
   const figures = cells.map((cell, index) => `${HEAD[index + 1]}: ${cell}`);
-  const failures = Object.entries(stage.failures).map(([kind, count]) => `  ${count} × ${kind}`);
+  const failures = failuresOf(stage).map((it) => `  ${it}`);
   return [`${name}: ${figures.join("; ")}`, ...failures].join("\n");
 }
 

@@ -1,6 +1,13 @@
 import type { Pool } from "undici";
-import type { Application } from "../steady/application.ts";
-import type { Acknowledged, Conditions, CountedKey, Found, Version, Write } from "../steady/key.ts";
+import type {
+  Acknowledged,
+  Application,
+  Conditions,
+  Found,
+  KeyName,
+  Version,
+  Write,
+} from "../steady/application.ts";
 
 /** The response timeout. Any user would consider a slower request failed. */
 const RESPONSE_MS_MAX = 10_000;
@@ -17,7 +24,7 @@ type Headers = Readonly<Record<string, string>>;
 interface ProxyResponse {
   readonly statusCode: number;
   readonly headers: Readonly<Record<string, unknown>>;
-  readonly body: string;
+  readonly body: Buffer;
 }
 
 /** Speaks plain HTTP to a proxy, which chooses the node. */
@@ -30,29 +37,29 @@ export class ProxiedApplication implements Application {
     this.#headers = headers;
   }
 
-  async get(key: CountedKey): Promise<Found | undefined> {
+  async get(key: KeyName): Promise<Found> {
     const response = await this.#send("GET", key);
-    if (response.statusCode === 404) return undefined;
+    if (response.statusCode === 404) return { values: [] };
     if (response.statusCode !== 200) throw failureOf(response);
-    return { ...versionOf(response), bodies: [response.body] };
+    return { ...versionOf(response), values: [{ body: response.body }] };
   }
 
-  async put(key: CountedKey, { conditions, body }: Write): Promise<Acknowledged> {
+  async put(key: KeyName, { conditions, body }: Write): Promise<Acknowledged> {
     const headers = headersOf(conditions);
     let response = await this.#send("PUT", key, { headers, body });
-    const writeId = RETRY.exec(response.body)?.[1];
+    const writeId = RETRY.exec(response.body.toString())?.[1];
     if (writeId !== undefined) {
       const again = { ...headers, "kv-write-id": writeId, "kv-attempt": "2" };
       response = await this.#send("PUT", key, { headers: again, body });
     }
     if (response.statusCode !== 204) throw failureOf(response);
-    return { ...versionOf(response), isRepeated: writeId !== undefined };
+    return { ...versionOf(response), attempts: writeId === undefined ? 1 : 2 };
   }
 
   async #send(
     method: "GET" | "PUT",
-    { bucket, name }: CountedKey,
-    write?: { readonly headers: Headers; readonly body: string },
+    { bucket, name }: KeyName,
+    write?: { readonly headers: Headers; readonly body: Uint8Array },
   ): Promise<ProxyResponse> {
     const { statusCode, headers, body } = await this.#pool.request({
       method,
@@ -61,7 +68,7 @@ export class ProxiedApplication implements Application {
       body: write?.body ?? null,
       signal: AbortSignal.timeout(RESPONSE_MS_MAX),
     });
-    return { statusCode, headers, body: await body.text() };
+    return { statusCode, headers, body: Buffer.from(await body.arrayBuffer()) };
   }
 }
 
@@ -82,5 +89,5 @@ function versionOf({ headers }: ProxyResponse): Version {
 }
 
 function failureOf({ statusCode, body }: ProxyResponse): Error {
-  return new Error(`${statusCode} ${CODE.exec(body)?.[1] ?? ""}`);
+  return new Error(`${statusCode} ${CODE.exec(body.toString())?.[1] ?? ""}`);
 }

@@ -1,5 +1,5 @@
 import type { Machine } from "../machine.ts";
-import type { Tally } from "../steady/steady-load.ts";
+import type { Verified } from "../steady/steady-load.ts";
 import type { UpgradeOptions } from "./options.ts";
 
 /** Seconds until `kv status` of each release exited with 0. */
@@ -9,12 +9,10 @@ export interface Healthy {
 }
 
 /** One stage of the upgrade, with the clients' results during it. */
-export interface Stage extends Tally {
+export interface Stage extends Verified {
   readonly name: string;
   /** After each step of the operator. */
   readonly healthy: readonly Healthy[];
-  /** Keys that hold neither the last write that was acknowledged nor a later one. */
-  readonly missing: number;
 }
 
 export interface Upgrade {

@@ -187,7 +187,11 @@ function textsOf(contents: readonly SiblingContent[]): readonly string[] {
   return contents.map(({ value }) => Buffer.from(value ?? []).toString());
 }
 
-function timestampOf(etag: string | undefined): number | undefined {
+export function timestampOfDot(dot: string): number {
+  return Number.parseInt(dot.slice(dot.lastIndexOf("-") + 1), 36);
+}
+
+export function timestampOf(etag: string | undefined): number | undefined {
   return etag === undefined ? undefined : timestampOfEtag(etag);
 }
 
@@ -218,7 +222,7 @@ function siblingsOf(reading: ReadResult): Observed {
     }
     case "siblings": {
       const siblings = reading.siblings.map(({ version: dot, value, writeId }) => {
-        const timestamp = Number.parseInt(dot.slice(dot.lastIndexOf("-") + 1), 36);
+        const timestamp = timestampOfDot(dot);
         return seen(value === null ? deletedBy(writeId) : versionOf(value), { timestamp, writeId });
       });
       return { context, siblings };

@@ -85,7 +85,7 @@ export function checkRun(folder: string, run: Omit<RunRecord, "namespace" | "rem
 }
 
 /** A test has no dumps of the replicas. Its final reads at R = N take their place. */
-function withoutReplicas(checker: Checker): Checker {
+export function withoutReplicas(checker: Checker): Checker {
   return checker === lostSiblings ? (it) => lostSiblings(it, { needsReplicas: false }) : checker;
 }
 

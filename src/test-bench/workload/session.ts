@@ -1,9 +1,10 @@
 import type { Operation, Present } from "../checker/history.ts";
 import type { Connection } from "./driver.ts";
-import type { Observed, Registers } from "./versioned.ts";
+import type { BucketSettings, Observed, Registers } from "./versioned.ts";
 import {
   ClientProcess,
   versionedOf,
+  type Attempt,
   type ClientModules,
   type ClientOptions,
 } from "./client-process.ts";
@@ -21,7 +22,7 @@ export interface SessionOptions extends ClientOptions {
   readonly silent?: boolean;
 }
 
-interface Plan extends Pick<Operation, "kind" | "key" | "condition"> {
+export interface Plan extends Pick<Operation, "kind" | "key" | "condition"> {
   readonly version?: string;
   /** The causal context that goes with a write. */
   readonly context?: string | undefined;
@@ -76,34 +77,14 @@ export class Session {
   }
 
   async #record(
-    { context: sent, version, ...plan }: Plan,
+    plan: Plan,
     perform: (connection: Connection) => Promise<Observed>,
   ): Promise<Observed | undefined> {
     if (plan.kind !== "get") this.#recorder.written.add(plan.key);
-    const { timed, result, failure } = await this.#process.attempt(perform);
-    const { mode, siblings } = this.#process.bucket;
-    const operation: Operation = {
-      ...plan,
-      ...timed,
-      ...this.#process.sizes,
-      version: plan.kind === "get" ? result?.version : version,
-      timestamp: (result ?? failure)?.timestamp,
-      found: failure?.found && presentOf(failure.found),
-      expiresAt: undefined,
-      expired: false,
-      durability: "sync",
-      mode: mode === "siblings" ? undefined : mode,
-      causality: siblings && {
-        ...siblings,
-        sent,
-        context: result?.context,
-        siblings: result?.siblings ?? [],
-      },
-    };
-    const attempts = plan.kind === "get" ? 1 : ((result ?? failure)?.attempts ?? 1);
-    for (let nth = 1; nth < attempts; nth++) this.#add(earlierAttemptOf(operation));
-    this.#add(operation);
-    return result ?? failure?.found;
+    const attempt = await this.#process.attempt(perform);
+    const { bucket, sizes } = this.#process;
+    for (const it of operationsOf(plan, attempt, { ...bucket, ...sizes })) this.#add(it);
+    return attempt.result ?? attempt.failure?.found;
   }
 
   #add(operation: Operation): void {
@@ -115,6 +96,34 @@ export class Session {
     const kind = "add";
     this.#recorder.add({ client, key: set, kind, value, call, end, outcome, node, error, sizes });
   }
+}
+
+/** The entries that one call adds to a history: one for each attempt of a write. */
+export function operationsOf(
+  { context: sent, version, ...plan }: Plan,
+  { timed, result, failure }: Attempt<Observed>,
+  { mode, siblings, ...sizes }: BucketSettings,
+): readonly Operation[] {
+  const operation: Operation = {
+    ...plan,
+    ...timed,
+    ...sizes,
+    version: plan.kind === "get" ? result?.version : version,
+    timestamp: (result ?? failure)?.timestamp,
+    found: failure?.found && presentOf(failure.found),
+    expiresAt: undefined,
+    expired: false,
+    durability: "sync",
+    mode: mode === "siblings" ? undefined : mode,
+    causality: siblings && {
+      ...siblings,
+      sent,
+      context: result?.context,
+      siblings: result?.siblings ?? [],
+    },
+  };
+  const attempts = plan.kind === "get" ? 1 : ((result ?? failure)?.attempts ?? 1);
+  return [...Array.from({ length: attempts - 1 }, () => earlierAttemptOf(operation)), operation];
 }
 
 /** The client does not report how an earlier attempt ended, so it counts as unknown from the start of the call. */

@@ -155,6 +155,16 @@ describe("the soak report", () => {
       restarts: [300, 600],
       judgements: judge(samples, ["n1"]),
       failed: 0,
+      checked: {
+        seconds: 1_800,
+        requests: 18_000,
+        again: 0,
+        longestMs: 5,
+        lateMs: 1,
+        failures: {},
+        missing: 1,
+        violations: [HTML_INJECTION],
+      },
     });
     expect(page).not.toContain("<script");
     expect(page).toContain("70 % of the 10000");
