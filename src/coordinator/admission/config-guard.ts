@@ -51,7 +51,12 @@ export interface AdmissionRequest {
   readonly bucket: BucketName;
 }
 
-export interface GuardModules extends ConfigWaits {
+export interface LeaseModules extends Pick<ConfigWaits, "awaitLease"> {
+  /** The version of the configuration since which this node has held its lease without a gap. */
+  readonly leaseAcquiredAtVersion: () => number;
+}
+
+export interface GuardModules extends ConfigWaits, LeaseModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
   readonly running: RunningOperations;
@@ -118,18 +123,21 @@ export function isConfigConfirmed(
  * For example, n1 picks the replicas of a write and is suspended. Its lease expires, and the other members change the
  * configuration twice without it, which moves the key. When n1 resumes, a quorum of the old replicas need not overlap
  * the quorums of later reads. So an operation that has lost the lease waits for a new one, and fails if the
- * configuration has advanced by more than one version. Nodes with a lease may differ by one version anyway.
+ * configuration has advanced by more than one version. Nodes with a lease may differ by one version anyway. A valid
+ * lease is not enough, because a heartbeat may have renewed it before the operation ends.
  *
  * @param version of the configuration with which the operation started
- * @returns undefined if the lease is valid
+ * @returns undefined if the check passes at once
  * @throws KvError `starting-or-draining`
  */
 export function checkLease(
   { version, outcome, until }: Guarded & { readonly version: number },
-  { clusterConfig, awaitLease }: Pick<GuardModules, "awaitLease" | "clusterConfig">,
+  { awaitLease, leaseAcquiredAtVersion }: LeaseModules,
 ): Promise<void> | undefined {
-  return awaitLease(outcome, until)?.then(() => {
-    if (clusterConfig().version <= version + 1) return;
+  const renewal = awaitLease(outcome, until);
+  if (renewal === undefined && leaseAcquiredAtVersion() <= version + 1) return undefined;
+  return Promise.resolve(renewal).then(() => {
+    if (leaseAcquiredAtVersion() <= version + 1) return;
     const detail =
       "this node was paused during the request while the cluster configuration changed; retry";
     throw new KvError("starting-or-draining", detail, { reason: "paused", outcome });

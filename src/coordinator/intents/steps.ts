@@ -12,7 +12,7 @@ import {
 import { writeIdentity } from "../../core/version/write-identity.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
-import { type GuardModules, checkLease } from "../admission/config-guard.ts";
+import { type GuardModules, type LeaseModules, checkLease } from "../admission/config-guard.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import { forward, KeyLockedError } from "../rounds/forward.ts";
 import type { ForwardModules, ForwardPlan } from "../rounds/forward-plan.ts";
@@ -26,7 +26,7 @@ const PAUSE_MS = 10;
 const NO_WRITE_ID = "step" as WriteId;
 
 export interface StepModules
-  extends ForwardModules, Pick<GuardModules, "awaitLease" | "clusterConfig"> {}
+  extends ForwardModules, LeaseModules, Pick<GuardModules, "clusterConfig"> {}
 
 /** What the steps of one transaction, or of one attempt to resolve it, have in common. */
 export interface StepScope {

@@ -116,8 +116,7 @@ export class Listings {
     }
     // A session must check each value against what it has seen, which only a read does.
     const withValues = request.withValues === true && session === undefined;
-    // Listed values stand in for reads, so they get a read's recheck of the lease.
-    const guarded = { version: config.version, needsLease: needsLease && withValues };
+    const guarded = { version: config.version, needsLease };
     const labels = { op: "list", mode: properties.mode, key: undefined, ...guarded } as const;
     const operation = { ...labels, request, timeoutMs, begun, refused: "not-applied" } as const;
     const buildPage = async (deadline: Deadline): Promise<Listed> => {

@@ -94,7 +94,7 @@ export interface ClusterParts {
    */
   readonly guards: Pick<
     CoordinatorModules,
-    "caughtUp" | "checkClock" | "awaitLease" | "reusedNames"
+    "caughtUp" | "checkClock" | "awaitLease" | "leaseAcquiredAtVersion" | "reusedNames"
   >;
 }
 
@@ -154,6 +154,7 @@ export function createClusterParts(
     },
     checkClock: (): void => membership.clockGuard.check(),
     awaitLease: membership.configLease.whenValid.bind(membership.configLease),
+    leaseAcquiredAtVersion: () => configLease.acquiredAtVersion,
   };
   const running = new RunningOperations(options, clusterConfig);
   return { membership, client, configManager, reports, running, sourceCheck, guards };
@@ -179,11 +180,9 @@ export function createCoordination(
   { guards, membership, running }: ClusterParts,
   { tombstoneGc, sequencers, replicas, hedging, timestamps, quotaCounter }: CoordinationRole,
 ): Coordination {
-  const { caughtUp, checkClock, awaitLease, reusedNames } = guards;
   return new Coordination(options, {
+    ...guards,
     buggify,
-    caughtUp,
-    checkClock,
     clock,
     clusterConfig,
     measureBucket: (bucket, part) =>
@@ -191,8 +190,6 @@ export function createCoordination(
     tombstoneGc,
     sequencers,
     replicas,
-    awaitLease,
-    reusedNames,
     rng,
     running,
     secret,

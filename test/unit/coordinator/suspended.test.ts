@@ -2,6 +2,7 @@
 // cluster configuration is current. A suspend invalidates the lease, and heartbeats renew it.
 
 import { expect, test } from "vitest";
+import { parseBucketName } from "../../../src/core/ids.ts";
 import { decodeRequest } from "../../../src/core/messages/request.ts";
 import { VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
 
@@ -17,6 +18,8 @@ test.each([
   ],
   ["get", true, "ok"],
   ["get", false, { code: "starting-or-draining", outcome: "not-applied" }],
+  ["list", true, "ok"],
+  ["list", false, { code: "starting-or-draining", outcome: "not-applied" }],
 ] as const)(
   "a %s interrupted by a machine suspend succeeds only if the node renews its configuration lease (renewed: %s)",
   async (kind, isLeaseRenewed, expected) => {
@@ -32,14 +35,43 @@ test.each([
       return deliveryPolicy(message).map((at) => (typeof at === "number" ? at + 20 : at));
     };
     const options = { timeoutMs: TIMEOUT_MS };
-    const call = kind === "put" ? n1.put("k", "new", options) : n1.get("k", options);
-    const result = call.then(
+    const calls = {
+      put: () => n1.put("k", "new", options),
+      get: () => n1.get("k", options),
+      list: () => n1.list(options),
+    };
+    const result = calls[kind]().then(
       () => "ok",
       (error: unknown) => error,
     );
     await cluster.time.advance(5);
     // To the node, a suspend looks like a wall clock jump without a monotonic clock jump.
     n1.wallOffsetMs += HOUR_MS;
+    expect({ result: await cluster.run(result) }).toMatchObject({ result: expected });
+  },
+);
+
+test.each([
+  [0, "ok"],
+  [HOUR_MS, { code: "starting-or-draining", data: { reason: "paused" } }],
+])(
+  "a listing that spans two configuration changes fails if the lease had a gap, although it is valid again (suspended for %i ms)",
+  async (suspendedMs, expected) => {
+    const cluster = await VirtualCluster.open();
+    await cluster.untilFinalised();
+    const n1 = cluster.node(1);
+    const { deliveryPolicy } = cluster;
+    cluster.deliveryPolicy = (message) =>
+      decodeRequest(message.request).request.kind === "list" ? [5_000] : deliveryPolicy(message);
+    const result = n1.list({ timeoutMs: 20_000 }).then(
+      () => "ok",
+      (error: unknown) => error,
+    );
+    for (const name of ["a", "b"])
+      await cluster.run(
+        n1.change({ kind: "put", expect: "absent", name: parseBucketName(name), properties: {} }),
+      );
+    n1.wallOffsetMs += suspendedMs;
     expect({ result: await cluster.run(result) }).toMatchObject({ result: expected });
   },
 );

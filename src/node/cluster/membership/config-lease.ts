@@ -64,6 +64,7 @@ export class ConfigLease {
    */
   #acceptedVersion = 0;
   #hasHeld = false;
+  #acquiredAtVersion = 0;
   readonly #waiters = new Set<() => void>();
 
   constructor(modules: MonitoredModules, voter: () => Voter) {
@@ -82,6 +83,11 @@ export class ConfigLease {
   /** Whether the lease has been valid since this node started. Until then its configuration may be of any age. */
   get hasHeld(): boolean {
     return this.#hasHeld;
+  }
+
+  /** The version of the configuration since which the lease has been valid without a gap. */
+  get acquiredAtVersion(): number {
+    return this.#acquiredAtVersion;
   }
 
   /**
@@ -138,8 +144,11 @@ export class ConfigLease {
 
   /** Recomputes the lease. Called whenever a member may have responded to a heartbeat. */
   renew(): void {
+    // A waiter proves a gap even if the wall clock has been set back since.
+    const hadGap = !this.holds || this.#waiters.size > 0;
     this.#until = this.#expiry();
     if (!this.holds) return;
+    if (hadGap) this.#acquiredAtVersion = this.#modules.clusterConfig().version;
     this.#hasHeld = true;
     for (const onRenewed of this.#waiters) onRenewed();
     this.#waiters.clear();

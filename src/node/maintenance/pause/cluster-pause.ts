@@ -1,6 +1,7 @@
 import type { AdmissionModules } from "../../../coordinator/admission/admission.ts";
 import {
   type ConfigWaits,
+  type LeaseModules,
   checkLease,
   confirmConfig,
 } from "../../../coordinator/admission/config-guard.ts";
@@ -28,7 +29,7 @@ const TIMEOUT_MS = 1_500;
 const ALL_PARTITIONS = Array.from({ length: PARTITION_COUNT }, (_, at) => at);
 
 interface ClusterPauseModules
-  extends PeerRequestModules, ConfigWaits, Pick<AdmissionModules, "checkClock"> {
+  extends PeerRequestModules, ConfigWaits, LeaseModules, Pick<AdmissionModules, "checkClock"> {
   readonly self: NodeId;
   /** Whether the failure detector expects the member to respond at once. */
   readonly isPrompt: (member: NodeId) => boolean;

@@ -19,8 +19,7 @@ import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.t
 
 /** An operation that started at configuration version 1, and whose lease is renewed at this version. */
 function checkAfterRenewalAt(version: number): Promise<void> | undefined {
-  const config = { ...firstClusterConfig(parsePeers("n1=h1:1")), version };
-  const modules = { clusterConfig: () => config, awaitLease: () => Promise.resolve() };
+  const modules = { leaseAcquiredAtVersion: () => version, awaitLease: () => Promise.resolve() };
   return checkLease({ version: 1, outcome: "unknown", until: 0 }, modules);
 }
 
@@ -70,6 +69,7 @@ function laggingNode() {
     checkClock: () => {},
     caughtUp: () => advance("catch up"),
     awaitLease: () => advance("lease"),
+    leaseAcquiredAtVersion: () => config.version,
   } as unknown as AdmissionModules;
   return { modules, steps, advance };
 }
