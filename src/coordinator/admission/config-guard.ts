@@ -52,13 +52,13 @@ export interface AdmissionRequest {
 }
 
 export interface LeaseModules extends Pick<ConfigWaits, "awaitLease"> {
-  /** The version of the configuration since which this node has held its lease without a gap. */
-  readonly leaseAcquiredAtVersion: () => number;
+  readonly clusterConfig: () => ClusterConfig;
+  /** The configuration version with which this node regained its lease after its last suspend, or 0. */
+  readonly resumedAtVersion: () => number;
 }
 
 export interface GuardModules extends ConfigWaits, LeaseModules {
   readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
   readonly running: RunningOperations;
 }
 
@@ -123,8 +123,10 @@ export function isConfigConfirmed(
  * For example, n1 picks the replicas of a write and is suspended. Its lease expires, and the other members change the
  * configuration twice without it, which moves the key. When n1 resumes, a quorum of the old replicas need not overlap
  * the quorums of later reads. So an operation that has lost the lease waits for a new one, and fails if the
- * configuration has advanced by more than one version. Nodes with a lease may differ by one version anyway. A valid
- * lease is not enough, because a heartbeat may have renewed it before the operation ends.
+ * configuration has advanced by more than one version. Nodes with a lease may differ by one version anyway.
+ *
+ * After a suspend, it also fails if a heartbeat has already renewed the lease. A rebalance waits until a silent node's
+ * operations have timed out, but a suspend stops their timeouts.
  *
  * @param version of the configuration with which the operation started
  * @returns undefined if the check passes at once
@@ -132,12 +134,12 @@ export function isConfigConfirmed(
  */
 export function checkLease(
   { version, outcome, until }: Guarded & { readonly version: number },
-  { awaitLease, leaseAcquiredAtVersion }: LeaseModules,
+  { awaitLease, clusterConfig, resumedAtVersion }: LeaseModules,
 ): Promise<void> | undefined {
   const renewal = awaitLease(outcome, until);
-  if (renewal === undefined && leaseAcquiredAtVersion() <= version + 1) return undefined;
+  if (renewal === undefined && resumedAtVersion() <= version + 1) return undefined;
   return Promise.resolve(renewal).then(() => {
-    if (leaseAcquiredAtVersion() <= version + 1) return;
+    if (clusterConfig().version <= version + 1) return;
     const detail =
       "this node was paused during the request while the cluster configuration changed; retry";
     throw new KvError("starting-or-draining", detail, { reason: "paused", outcome });

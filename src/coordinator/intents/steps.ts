@@ -12,7 +12,7 @@ import {
 import { writeIdentity } from "../../core/version/write-identity.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
-import { type GuardModules, type LeaseModules, checkLease } from "../admission/config-guard.ts";
+import { type LeaseModules, checkLease } from "../admission/config-guard.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import { forward, KeyLockedError } from "../rounds/forward.ts";
 import type { ForwardModules, ForwardPlan } from "../rounds/forward-plan.ts";
@@ -25,8 +25,7 @@ const PAUSE_MS = 10;
 /** The write id of steps that stage no write. */
 const NO_WRITE_ID = "step" as WriteId;
 
-export interface StepModules
-  extends ForwardModules, LeaseModules, Pick<GuardModules, "clusterConfig"> {}
+export interface StepModules extends ForwardModules, LeaseModules {}
 
 /** What the steps of one transaction, or of one attempt to resolve it, have in common. */
 export interface StepScope {

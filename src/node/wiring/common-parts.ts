@@ -94,7 +94,7 @@ export interface ClusterParts {
    */
   readonly guards: Pick<
     CoordinatorModules,
-    "caughtUp" | "checkClock" | "awaitLease" | "leaseAcquiredAtVersion" | "reusedNames"
+    "caughtUp" | "checkClock" | "awaitLease" | "resumedAtVersion" | "reusedNames"
   >;
 }
 
@@ -154,7 +154,7 @@ export function createClusterParts(
     },
     checkClock: (): void => membership.clockGuard.check(),
     awaitLease: membership.configLease.whenValid.bind(membership.configLease),
-    leaseAcquiredAtVersion: () => configLease.acquiredAtVersion,
+    resumedAtVersion: () => configLease.resumedAtVersion,
   };
   const running = new RunningOperations(options, clusterConfig);
   return { membership, client, configManager, reports, running, sourceCheck, guards };

@@ -55,7 +55,7 @@ test.each([
   [0, "ok"],
   [HOUR_MS, { code: "starting-or-draining", data: { reason: "paused" } }],
 ])(
-  "a listing that spans two configuration changes fails if the lease had a gap, although it is valid again (suspended for %i ms)",
+  "a listing that spans two configuration changes fails after a suspend, although the lease is valid again (suspended for %i ms)",
   async (suspendedMs, expected) => {
     const cluster = await VirtualCluster.open();
     await cluster.untilFinalised();

@@ -38,6 +38,8 @@ export const LEASE_EXPIRY_MS = 10_000;
 /** How long an operation waits for the lease to be renewed. */
 const WAIT_MS_MAX = 2_000;
 const RETRY_AFTER_MS = 1_000;
+/** If the wall clock gains less than this on the monotonic clock, that counts as drift. */
+const SUSPEND_MS_MIN = 1_000;
 /** With this many voters or fewer, every change needs all of them. */
 const ALL_VOTERS_MAX = 2;
 
@@ -64,7 +66,9 @@ export class ConfigLease {
    */
   #acceptedVersion = 0;
   #hasHeld = false;
-  #acquiredAtVersion = 0;
+  #resumedAtVersion = 0;
+  /** Wall time minus monotonic time at the last renewal. A suspend raises it. */
+  #wallOffsetMs = Infinity;
   readonly #waiters = new Set<() => void>();
 
   constructor(modules: MonitoredModules, voter: () => Voter) {
@@ -85,9 +89,9 @@ export class ConfigLease {
     return this.#hasHeld;
   }
 
-  /** The version of the configuration since which the lease has been valid without a gap. */
-  get acquiredAtVersion(): number {
-    return this.#acquiredAtVersion;
+  /** The configuration version with which the lease was regained after the last suspend, or 0. */
+  get resumedAtVersion(): number {
+    return this.#resumedAtVersion;
   }
 
   /**
@@ -144,11 +148,14 @@ export class ConfigLease {
 
   /** Recomputes the lease. Called whenever a member may have responded to a heartbeat. */
   renew(): void {
-    // A waiter proves a gap even if the wall clock has been set back since.
-    const hadGap = !this.holds || this.#waiters.size > 0;
+    const { clock, clusterConfig } = this.#modules;
+    const hadGap = !this.holds;
     this.#until = this.#expiry();
     if (!this.holds) return;
-    if (hadGap) this.#acquiredAtVersion = this.#modules.clusterConfig().version;
+    const wallOffsetMs = clock.wallMs() - clock.now();
+    if (hadGap && wallOffsetMs - this.#wallOffsetMs >= SUSPEND_MS_MIN)
+      this.#resumedAtVersion = clusterConfig().version;
+    this.#wallOffsetMs = wallOffsetMs;
     this.#hasHeld = true;
     for (const onRenewed of this.#waiters) onRenewed();
     this.#waiters.clear();

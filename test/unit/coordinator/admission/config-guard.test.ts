@@ -19,7 +19,12 @@ import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.t
 
 /** An operation that started at configuration version 1, and whose lease is renewed at this version. */
 function checkAfterRenewalAt(version: number): Promise<void> | undefined {
-  const modules = { leaseAcquiredAtVersion: () => version, awaitLease: () => Promise.resolve() };
+  const config = { ...firstClusterConfig(parsePeers("n1=h1:1")), version };
+  const modules = {
+    clusterConfig: () => config,
+    resumedAtVersion: () => 0,
+    awaitLease: () => Promise.resolve(),
+  };
   return checkLease({ version: 1, outcome: "unknown", until: 0 }, modules);
 }
 
@@ -69,7 +74,7 @@ function laggingNode() {
     checkClock: () => {},
     caughtUp: () => advance("catch up"),
     awaitLease: () => advance("lease"),
-    leaseAcquiredAtVersion: () => config.version,
+    resumedAtVersion: () => 0,
   } as unknown as AdmissionModules;
   return { modules, steps, advance };
 }
