@@ -108,14 +108,18 @@ export class Transactions {
       admitted: readonly WriteRequest[],
       timeoutMs: number | undefined,
     ) => {
+      const endsAt = admission.deadlineOf(clock.now(), timeoutMs);
+      // Again, because the configuration may have changed, or a mirror taken over, while the request was queued.
+      await this.#awaitConfig(operations, refused, endsAt);
       const closeWait = request.arrival?.awaitClose?.();
       if (closeWait !== undefined) await closeWait;
       checkNotAbandoned(request);
-      // Again, because the configuration may have changed while the request was queued.
       const placed = place(operations, clusterConfig());
+      checkWrites(placed, clusterConfig(), refused);
       const isRetry = request.attempt > 1;
       const stepWrites = this.#stepWritesOf(placed, admitted, { writeId, sentAfter, isRetry });
-      return this.#run(placed, stepWrites, { ...request, timeoutMs, refused });
+      const leftMs = Math.max(1, endsAt - clock.now());
+      return this.#run(placed, stepWrites, { ...request, timeoutMs: leftMs, refused });
     };
     const { timestamp, isRepeated } = await quotas
       .transaction(writes, Math.max(1, until - clock.now()), afterQuotas)

@@ -8,6 +8,7 @@ import { parseKey } from "../../../../src/core/ids.ts";
 import type { BatchItem } from "../../../../src/ports/operations.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { valueOf } from "../../../support/virtual/virtual-cluster.ts";
+import { put, transact } from "../../coordinator/transactions/support.ts";
 import { writeAt } from "./support.ts";
 
 const PATIENT = { timeoutMs: 10_000 };
@@ -51,6 +52,31 @@ test("a source that was frozen during a forced promotion accepts no write when i
   await sites.time.advance(6_000);
   node.clock.resume();
   expect((await sites.a.errorOf(node.put("k", "old"))).code).toBe("bucket-read-only");
+});
+
+test("a transaction that was queued when its source froze is refused after a forced promotion", async () => {
+  const sites = await TwoSites.open({
+    bucket: { mode: "strong" },
+    a: { nodes: 3, options: { operationsMax: 400 } },
+    b: { nodes: 1 },
+  });
+  await sites.mirror();
+  sites.network.delayOf = () => 600;
+  const { a, time } = sites;
+  const fillsBudget = Array.from({ length: 100 }, (_, at) => put(`k${at}`, "old"));
+  const running = transact(a.node(1), fillsBudget, { timeoutMs: 30_000 });
+  await time.advance(1);
+  const results = Promise.allSettled([
+    running,
+    transact(a.node(1), [put("queued", "old")], { timeoutMs: 30_000 }),
+  ]);
+  await time.advance(1);
+  for (const node of a.nodes) node.clock.pause();
+  await sites.apply("b", { action: "promote", force: true });
+  await time.advance(6_000);
+  for (const node of a.nodes) node.clock.resume();
+  const [, queued] = await a.run(results);
+  expect(queued).toMatchObject({ reason: { code: "bucket-read-only" } });
 });
 
 test("a coordinator-only node that starts at a replaced source accepts no write", async () => {
