@@ -125,8 +125,8 @@ export function isConfigConfirmed(
  * the quorums of later reads. So an operation that has lost the lease waits for a new one, and fails if the
  * configuration has advanced by more than one version. Nodes with a lease may differ by one version anyway.
  *
- * After a suspend, it also fails if a heartbeat has already renewed the lease. A rebalance waits until a silent node's
- * operations have timed out, but a suspend stops their timeouts.
+ * After a suspend, one version is enough, even if a heartbeat has already renewed the lease. A rebalance waits until a
+ * silent node's operations have timed out, but a suspend stops a member's timeouts.
  *
  * @param version of the configuration with which the operation started
  * @returns undefined if the check passes at once
@@ -137,9 +137,9 @@ export function checkLease(
   { awaitLease, clusterConfig, resumedAtVersion }: LeaseModules,
 ): Promise<void> | undefined {
   const renewal = awaitLease(outcome, until);
-  if (renewal === undefined && resumedAtVersion() <= version + 1) return undefined;
+  if (renewal === undefined && resumedAtVersion() <= version) return undefined;
   return Promise.resolve(renewal).then(() => {
-    if (clusterConfig().version <= version + 1) return;
+    if (resumedAtVersion() <= version && clusterConfig().version <= version + 1) return;
     const detail =
       "this node was paused during the request while the cluster configuration changed; retry";
     throw new KvError("starting-or-draining", detail, { reason: "paused", outcome });

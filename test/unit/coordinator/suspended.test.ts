@@ -52,11 +52,12 @@ test.each([
 );
 
 test.each([
-  [0, "ok"],
-  [HOUR_MS, { code: "starting-or-draining", data: { reason: "paused" } }],
+  [0, ["a", "b"], "ok"],
+  [HOUR_MS, [], "ok"],
+  [HOUR_MS, ["a"], { code: "starting-or-draining", data: { reason: "paused" } }],
 ])(
-  "a listing that spans two configuration changes fails after a suspend, although the lease is valid again (suspended for %i ms)",
-  async (suspendedMs, expected) => {
+  "a listing that spans a configuration change fails after a suspend, although the lease is valid again (suspended for %i ms, new buckets: %j)",
+  async (suspendedMs, newBuckets, expected) => {
     const cluster = await VirtualCluster.open();
     await cluster.untilFinalised();
     const n1 = cluster.node(1);
@@ -67,7 +68,7 @@ test.each([
       () => "ok",
       (error: unknown) => error,
     );
-    for (const name of ["a", "b"])
+    for (const name of newBuckets)
       await cluster.run(
         n1.change({ kind: "put", expect: "absent", name: parseBucketName(name), properties: {} }),
       );
