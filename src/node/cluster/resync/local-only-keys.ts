@@ -118,9 +118,10 @@ export async function mayHaveCollectedKeys(
  * write.
  *
  * - Every source that was copied lacks it, and was in sync. A source that is out of sync may have lost it.
- * - It is no newer than the local GC watermark of one of those sources. Up to its watermark, a replica has every record
- *   that any replica has, unless the key was deleted. A newer record may be a write that has only reached this node.
- *   The commit queue tests this again on the stored record, so a write that arrives meanwhile survives.
+ * - It is no newer than the local GC watermark of a source that lacked it while in sync, even if that source's scan
+ *   failed later. Up to its watermark, a replica has every record that any replica has, unless the key was deleted. A
+ *   newer record may be a write that has only reached this node. The commit queue tests this again on the stored
+ *   record, so a write that arrives meanwhile survives.
  *
  * A record of an earlier bucket of the same name needs no watermark. A resync recognises it by its age (`creationOf`),
  * or by its different mode.
