@@ -125,8 +125,8 @@ const SIM = {
   maxConcurrency: 2,
   // Helper threads for compiling and garbage collection only add CPU time while all cores are busy.
   execArgv: [...UNIT.execArgv, "--single-threaded", "--min-semi-space-size=32"],
-  // In CI these run at a low priority, and may wait for all other suites.
-  testTimeout: 4_800_000,
+  // These run at a low priority, and may wait for all other suites of `npm run test:all`.
+  testTimeout: 10_800_000,
 };
 
 /** Tests that start real processes. Two files at a time keep two cores busy. */
@@ -193,7 +193,7 @@ export const PROJECTS = [
     include: [SLOW],
     exclude: [],
     setupFiles: IN_PROCESS.setupFiles,
-    testTimeout: SIM.testTimeout,
+    testTimeout: 4_800_000,
     maxWorkers: 1,
     sequence: { groupOrder: 3 },
   },

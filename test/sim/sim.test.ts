@@ -13,31 +13,25 @@ import { simulate } from "./simulate.ts";
 const ROOT = join(import.meta.dirname, "../..");
 /** The fixed seeds of every run of the suite. For fresh seeds use `npm run sim -- --seeds N`. */
 const SEEDS = 300;
-/** Only ends a hang. The campaign needs about 15 CPU minutes, and shares the cores with the other files. */
-const CAMPAIGN_TIMEOUT_MS = 3_600_000;
 
 function scenarioOf(seed: string): Scenario {
   return generateScenario(seed, new SeededRng(seed).fork("scenario"));
 }
 
 describe("simulated clusters on virtual time", () => {
-  test(
-    `${SEEDS} seeds violate no guarantee, and cover every tracked fault and code path often enough`,
-    { timeout: CAMPAIGN_TIMEOUT_MS },
-    async () => {
-      const out = temporaryFolder();
-      // A campaign also fails if a tracked event occurs too rarely.
-      const seeds = ["--from", "1", "--seeds", String(SEEDS)];
-      const { status, output } = await runSimulator([
-        "--campaign",
-        "nightly",
-        ...seeds,
-        "--out",
-        out,
-      ]);
-      expect(status, output).toBe(0);
-    },
-  );
+  test(`${SEEDS} seeds violate no guarantee, and cover every tracked fault and code path often enough`, async () => {
+    const out = temporaryFolder();
+    // A campaign also fails if a tracked event occurs too rarely.
+    const seeds = ["--from", "1", "--seeds", String(SEEDS)];
+    const { status, output } = await runSimulator([
+      "--campaign",
+      "nightly",
+      ...seeds,
+      "--out",
+      out,
+    ]);
+    expect(status, output).toBe(0);
+  });
 
   test.each(["lww", "siblings", "strong"])(
     "the other nodes keep serving while one is killed, paused, partitioned or slow (%s)",

@@ -9,19 +9,19 @@ const matches = (name: string, glob: string): boolean =>
 const matchesAny = (name: string, globs: readonly string[] = []): boolean =>
   globs.some((glob) => matches(name, glob));
 
-/** The projects that .ci/run selects, itself or through `npm test`. */
-function projectsOfCi(): typeof PROJECTS {
+/** The projects that a script selects, itself or through `npm test`. */
+function projectsOf(path: string): typeof PROJECTS {
   const { scripts } = JSON.parse(readFileSync("package.json", "utf8")) as {
     scripts: { test: string };
   };
-  const script = readFileSync(".ci/run", "utf8")
+  const script = readFileSync(path, "utf8")
     .replace(/^ *#.*/gm, "")
     .replace(" npm test ", ` ${scripts.test} `);
   const selected = [...script.matchAll(/--project ['"]?([\w*-]+)/g)].map(([, glob = ""]) => glob);
   return PROJECTS.filter(({ name }) => matchesAny(name, selected));
 }
 
-const ciProjects = projectsOfCi();
+const ciProjects = projectsOf(".ci/run");
 const testFiles = readdirSync("test", { recursive: true, encoding: "utf8" })
   .filter((file) => file.endsWith(".test.ts"))
   .map((file) => `test/${file}`);
@@ -56,6 +56,10 @@ test("CI runs every project named *-ci", () => {
   expect(PROJECTS.filter((one) => one.name.endsWith("-ci") && !ciProjects.includes(one))).toEqual(
     [],
   );
+});
+
+test("npm run test:all runs every project", () => {
+  expect(projectsOf(".ci/all")).toEqual(PROJECTS);
 });
 
 test("a new test file runs in CI in any folder, unless it is named *.slow.test.ts", () => {
