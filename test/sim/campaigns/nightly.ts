@@ -10,8 +10,8 @@ import { CAMPAIGN_FLAGS, SIM_MAIN } from "./sim-process.ts";
 
 /** Seeds per process: few enough that a crash loses little, and enough for the JIT to warm up. */
 const CHUNK_SEEDS = 500;
-/** A chunk that takes longer is considered hung. */
-const CHUNK_MS_MAX = 3_600_000;
+/** A worker that reports no progress for this long is considered hung. */
+const SILENCE_MS_MAX = 3_600_000;
 /** How long an interrupted worker has to write its report. */
 const STOP_MS_MAX = 10_000;
 const OUTPUT_LINES_KEPT = 60;
@@ -132,10 +132,9 @@ function runChunk(
   const range = ["--from", String(from), "--seeds", String(seeds), "--report", file];
   const child = spawn(process.execPath, [...CAMPAIGN_FLAGS, SIM_MAIN, ...range, ...args], {
     stdio: ["ignore", "pipe", "pipe"],
-    timeout: CHUNK_MS_MAX,
-    // A worker in an endless loop never runs its signal handlers.
-    killSignal: "SIGKILL",
   });
+  // A worker in an endless loop never runs its signal handlers.
+  const watchdog = setTimeout(() => child.kill("SIGKILL"), SILENCE_MS_MAX);
   const stop = (): void => {
     child.kill("SIGTERM");
     setTimeout(() => child.kill("SIGKILL"), STOP_MS_MAX).unref();
@@ -143,16 +142,22 @@ function runChunk(
   signal.addEventListener("abort", stop);
   const output: string[] = [];
   const note = (line: string): void => {
-    if (line.startsWith("progress: ")) return console.error(line);
+    if (line.startsWith("progress: ")) {
+      watchdog.refresh();
+      return console.error(line);
+    }
     if (FAILURE_LINE.test(line)) console.log(line);
     if (output.push(line) > OUTPUT_LINES_KEPT) output.shift();
   };
   for (const input of [child.stdout, child.stderr]) createInterface({ input }).on("line", note);
   return new Promise((resolve) => {
     child.on("close", (code, killedBy) => {
+      clearTimeout(watchdog);
       signal.removeEventListener("abort", stop);
       const ended =
-        killedBy === null ? `exit code ${code}` : `${killedBy}; it may run for ${CHUNK_MS_MAX} ms`;
+        killedBy === null
+          ? `exit code ${code}`
+          : `${killedBy}; it must report progress every ${SILENCE_MS_MAX} ms`;
       const words = `the process left no report (${ended})\n${output.join("\n")}`;
       // A worker that is interrupted while it starts has no signal handlers yet.
       const neverStarted = signal.aborted && killedBy !== null && killedBy !== "SIGKILL";
