@@ -39,7 +39,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
     breaks: "a node reports that its operations of an earlier layout have ended while they run",
     checkers: ["regular"],
     file: "src/coordinator/admission/running-operations",
-    find: "this.#newest.count += 1;",
+    find: "this.#cohorts = [...this.#cohorts.filter(({ count }) => count > 0), this.#newest];",
     replace: "",
   },
   "silent-member-not-waited-for": {

@@ -36,7 +36,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/strong/proposal",
     find: "const next = (applied ?? found).registerValue;",
     replace:
-      "const next = (applied ?? found).registerValue; if (applied === undefined) return { votes: new VoteQuorum({ replicas: this.#plan.preferenceList, needed: 1 }), record: encodeStrong(key, { promised: prepared.ballot, accepted: prepared.ballot, registerValue: next, window: prepared.window }) };",
+      "const next = (applied ?? found).registerValue; if (applied === undefined) return { votes: new VoteQuorum({ replicas: this.#plan.preferenceList, needed: 1 }), record: encodeStrong(key, { promised: prepared.ballot, accepted: prepared.ballot, registerValue: next, window: prepared.window, intents: prepared.intents }) };",
   },
   "condition-not-atomic": {
     breaks: "a condition is checked by a separate read before the write, not atomically",
