@@ -67,20 +67,22 @@ describe("builds with a deliberate bug (mutants)", () => {
   });
 
   describe.skipIf(!needsLoopDisks())(
-    "a mutant that never fsyncs, when all machines lose power",
+    "a mutant that does not fsync its records, when all machines lose power",
     () => {
-      const powerLoss = ["--faults", "power-all", "--time", "12"];
+      const powerLoss = ["--faults", "power-all", "--time", "30"];
 
       test("loses acknowledged keys of a set, which nothing overwrites", () => {
-        expect(violatedCheckers("fsync-off", "--workload", "set", ...powerLoss)).toContain(
-          "set-full",
-        );
+        expect(
+          violatedCheckers("fsync-and-ceiling-off", "--workload", "set", ...powerLoss),
+        ).toContain("set-full");
       });
 
       // `durability` judges the final state. It sees the loss only if the clients have moved on to other keys by the
       // restart. Otherwise they read the older values (`regular`), and then overwrite them.
       test("loses acknowledged writes of a register, or returns the values before them", () => {
-        expect(violatedCheckers("fsync-off", ...powerLoss)).toMatch(/\b(durability|regular)\b/);
+        expect(violatedCheckers("fsync-and-ceiling-off", ...powerLoss)).toMatch(
+          /\b(durability|regular)\b/,
+        );
       });
     },
   );

@@ -1,15 +1,30 @@
 import type { Mutant } from "./mutant.ts";
 
+const FSYNC_OFF: Mutant = {
+  breaks: "writes are acknowledged before they are on disk",
+  seeds: 50,
+  checkers: ["durability", "regular", "monotonic-reads"],
+  file: "src/node/replica/store/batch-durability",
+  // Metadata stays durable. Otherwise a power cut could take the bucket with it, and leave nothing to check.
+  find: "if (!needsFsync(content))",
+  replace: "if (metadata.length === 0)",
+};
+
 /** Mutants of the handling of data loss, corruption and disk errors. */
 export const DISKS: Readonly<Record<string, Mutant>> = {
-  "fsync-off": {
-    breaks: "writes are acknowledged before they are on disk",
-    seeds: 50,
-    checkers: ["durability", "regular", "monotonic-reads"],
-    file: "src/node/replica/store/batch-durability",
-    // Metadata stays durable. Otherwise a power cut could take the bucket with it, and leave nothing to check.
-    find: "if (!needsFsync(content))",
-    replace: "if (metadata.length === 0)",
+  "fsync-off": FSYNC_OFF,
+  // For real disks. A node stores its timestamp ceiling about every 100 ms, and that fsync also covers the records before
+  // it. So a power cut may find nothing to lose in `fsync-off`.
+  "fsync-and-ceiling-off": {
+    ...FSYNC_OFF,
+    breaks: "writes are acknowledged seconds before they are on disk",
+    also: [
+      {
+        file: "src/node/wiring/node",
+        find: "store.put(Directory.ceilingWrite(ceiling))",
+        replace: "Promise.resolve()",
+      },
+    ],
   },
   "storage-error-as-refusal": {
     breaks: "a write whose fsync failed is reported as rejected, although a restart may find it",
