@@ -3,8 +3,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
-import { runJepsen } from "./jepsen-process.ts";
-import { needsLoopDisks } from "./nemesis/loop-disk.ts";
+import { runJepsen, violatedCheckers } from "./jepsen-process.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
 let out = "";
@@ -55,37 +54,10 @@ describe("R = W = 1 under network partitions", () => {
 });
 
 describe("builds with a deliberate bug (mutants)", () => {
-  function violatedCheckers(mutant: string, ...flags: readonly string[]): string | undefined {
-    const { status, output } = runJepsen(out, "run", "--mutant", mutant, ...flags);
-    expect(status, output).toBe(1);
-    return /^not passed; violated: (.*)$/m.exec(output)?.[1];
-  }
-
   test("a mutant with a non-atomic compare-and-set violates linearizability", () => {
     const flags = ["--workload", "cas-register", "--faults", "none", "--time", "2"];
     expect(violatedCheckers("condition-not-atomic", ...flags)).toContain("linearizable-register");
   });
-
-  describe.skipIf(!needsLoopDisks())(
-    "a mutant that does not fsync its records, when all machines lose power",
-    () => {
-      const powerLoss = ["--faults", "power-all", "--time", "30"];
-
-      test("loses acknowledged keys of a set, which nothing overwrites", () => {
-        expect(
-          violatedCheckers("fsync-and-ceiling-off", "--workload", "set", ...powerLoss),
-        ).toContain("set-full");
-      });
-
-      // `durability` judges the final state. It sees the loss only if the clients have moved on to other keys by the
-      // restart. Otherwise they read the older values (`regular`), and then overwrite them.
-      test("loses acknowledged writes of a register, or returns the values before them", () => {
-        expect(violatedCheckers("fsync-and-ceiling-off", ...powerLoss)).toMatch(
-          /\b(durability|regular)\b/,
-        );
-      });
-    },
-  );
 });
 
 describe("the fault test command", () => {
