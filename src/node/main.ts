@@ -161,7 +161,7 @@ export async function startNode(
     node,
   });
   // The storage may fail while the node waits.
-  await Promise.race([startupChecked(node), ended.promise]);
+  await Promise.race([readyForClients(node), ended.promise]);
   const api = await openApi(config, { clusterUsers, node, view }, resources).catch(
     async (error: unknown) => {
       mirrorLink.close();
@@ -282,7 +282,7 @@ export async function runWorker(terminated: AbortSignal): Promise<void> {
     telemetry,
     onStopAnnounced: () => (draining = true),
   });
-  // A worker reports that it is ready only once it can coordinate, and has polled the mirrors (see `startupChecked`).
+  // A worker reports that it is ready only once it can coordinate, and has polled the mirrors (see `readyForClients`).
   const late = systemClock.after(WORKER_WARNING_MS, () =>
     telemetry.log.warn({}, "a worker is not ready: check that it reaches the members in --peers"),
   );
@@ -548,7 +548,7 @@ function isDamage(error: unknown): boolean {
  * only after that, because the local replica might otherwise respond from a data directory that is missing acknowledged
  * writes.
  */
-async function startupChecked(node: ServedNode): Promise<void> {
+async function readyForClients(node: ServedNode): Promise<void> {
   await new Promise<void>((resolve) => {
     const timeout = systemClock.after(PEER_REPORTS_MS_MAX, resolve);
     void node.startupChecked().then(() => {
@@ -559,6 +559,7 @@ async function startupChecked(node: ServedNode): Promise<void> {
   // The source of a mirrored bucket accepts writes only after one attempt to poll the other site, which may have
   // been promoted to source meanwhile.
   await node.sourcesChecked();
+  if (node instanceof Node) await node.warmUp();
 }
 
 function transportOf(

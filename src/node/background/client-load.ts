@@ -13,6 +13,8 @@ const REQUESTS_PER_REPAIR = 5;
 export class ClientLoad {
   /** Whether client operations are in flight on this node. Set by its coordinator, which is created later. */
   isServing: () => boolean = () => false;
+  /** The requests since the node started, including repairs. */
+  totalRequests = 0;
   readonly #clock: Pick<Clock, "now">;
   #requests = 0;
   #sampledAt: Instant;
@@ -26,6 +28,7 @@ export class ClientLoad {
 
   onRequest(count = 1): void {
     this.#requests += count;
+    this.totalRequests += count;
   }
 
   /** Called for each key that this node repairs, so that background work does not yield to itself. */

@@ -25,6 +25,7 @@ import { Coordinators } from "../cluster/membership/coordinators.ts";
 import { announceLeave } from "../cluster/membership/coordinator-heartbeat.ts";
 import type { MembershipOptions } from "../cluster/membership/membership.ts";
 import { PauseMember } from "../maintenance/pause/pause-member.ts";
+import { warmUp } from "./warm-up.ts";
 import { Peering, type PeeringOptions } from "./peering.ts";
 import { Handshakes } from "../cluster/peers/handshakes.ts";
 import { MemberReplicas } from "../cluster/peers/member-replicas.ts";
@@ -267,6 +268,13 @@ export class Node extends BaseNode implements ServedNode {
   /** Resolves when every peer has reported, and it is known whether the data directory is in sync. */
   startupChecked(): Promise<void> {
     return this.#parts.persistent.ownership.resync.startupChecked();
+  }
+
+  /** Skipped at a first start, when no clients are waiting to reconnect, and if no other member could serve them. */
+  async warmUp(): Promise<void> {
+    const { ownership, store } = this.#parts.persistent;
+    if (store.directory.isNew || this.clusterConfig.layout.members.length === 1) return;
+    await warmUp(this.#parts.environment.clock, () => ownership.clientLoad.totalRequests);
   }
 
   /** Closes the parts that send requests before the parts that serve them. */
