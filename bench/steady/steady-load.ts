@@ -9,6 +9,11 @@ import type { RecordedKey } from "./key.ts";
 const WRITE_SHARE = 0.5;
 /** How many keys are read or written concurrently, in addition to the load. */
 const AT_A_TIME = 8;
+/**
+ * A larger backlog may never clear: requests time out in the queue of undici's pool, which closes a connection for
+ * each of them.
+ */
+const BACKLOG_SECONDS_MAX = 10;
 
 /** The clients' results since the last reset. */
 export interface Tally {
@@ -53,6 +58,8 @@ export class SteadyLoad {
   readonly #underWay = new Set<Promise<unknown>>();
   readonly #running: Promise<void>;
   #isStopped = false;
+  /** The backlog reached its limit, so the load pauses until the next reset. */
+  #isOverloaded = false;
   #began = performance.now();
   #clients = 0;
   #requests = 0;
@@ -80,6 +87,7 @@ export class SteadyLoad {
     this.#began = performance.now();
     this.#requests = this.#again = this.#longestMs = this.#lateMs = 0;
     this.#failures = new Map();
+    this.#isOverloaded = false;
   }
 
   /** Writes every key, alongside the load. */
@@ -140,6 +148,13 @@ export class SteadyLoad {
       }
       this.#lateMs = Math.max(this.#lateMs, lateMs);
       sent += 1;
+      if (!this.#isOverloaded && this.#underWay.size >= rate * BACKLOG_SECONDS_MAX) {
+        this.#isOverloaded = true;
+        this.#fail(
+          `the load of ${rate} requests/s fell ${BACKLOG_SECONDS_MAX} s behind, and was paused`,
+        );
+      }
+      if (this.#isOverloaded) continue;
       const one = this.#one().finally(() => this.#underWay.delete(one));
       this.#underWay.add(one);
     }

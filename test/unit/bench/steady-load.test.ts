@@ -1,5 +1,6 @@
 // The load of the benchmarks `members`, `upgrade` and `soak`, against a store of one key that misbehaves on demand.
-import { describe, expect, onTestFinished, test } from "vitest";
+import { performance } from "node:perf_hooks";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import type { Application, Found } from "../../../bench/steady/application.ts";
 import { RecordedKey } from "../../../bench/steady/key.ts";
 import { isSound, SteadyLoad, type Verified } from "../../../bench/steady/steady-load.ts";
@@ -75,4 +76,32 @@ describe.each(["lww", "siblings", "strong"] as const)("in a bucket of mode %s", 
 test("a bug in a node's log is reported", async () => {
   const { failures } = await verifyWith("lww", (last) => last, { log: '{"msg":"bug"}' });
   expect(failures).toEqual({ "crashes or logged bugs (process-health)": 1 });
+});
+
+test("a load that is 10 s behind fails, and sends no more until the next step", async () => {
+  const now = vi.spyOn(performance, "now").mockReturnValue(0);
+  onTestFinished(() => now.mockRestore());
+  const waiting: (() => void)[] = [];
+  let isStalled = true;
+  const refuse = async (): Promise<never> => {
+    if (isStalled) await new Promise<void>((resolve) => waiting.push(resolve));
+    throw new Error("timed out");
+  };
+  const keys = [new RecordedKey({ bucket: "b", name: "k" }, { mode: "lww", valueBytes: 1 })];
+  const modules = { application: { get: refuse, put: refuse }, health: () => processHealth([]) };
+  const load = new SteadyLoad({ rate: 2, keys }, modules);
+  onTestFinished(() => load.stop());
+
+  now.mockReturnValue(60_000);
+  await vi.waitUntil(() => waiting.length > 1, { timeout: 30_000 });
+  isStalled = false;
+  for (const respond of waiting) respond();
+  expect(waiting).toHaveLength(20);
+  expect(Object.keys((await load.verify()).failures).join()).toContain("fell 10 s behind");
+
+  load.reset();
+  isStalled = true;
+  now.mockReturnValue(62_000);
+  await vi.waitUntil(() => waiting.length > 20, { timeout: 30_000 });
+  for (const respond of waiting) respond();
 });
