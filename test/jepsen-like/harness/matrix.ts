@@ -7,7 +7,8 @@ type Row = Pick<RunOptions, "workload" | "faults" | "time"> & Partial<RunOptions
 
 const SMOKE_SECONDS = 60;
 const SMOKE_SHORT_SECONDS = 20;
-const UPGRADE_SECONDS = 15;
+/** Each run must see an upgrade and a rollback, and a restart under load takes seconds. */
+const UPGRADE_SECONDS = 30;
 const SUBSCRIBER_SECONDS = 15;
 const GRAY_SECONDS = 30;
 const NIGHTLY_SECONDS = 300;
