@@ -270,7 +270,7 @@ export class Node extends BaseNode implements ServedNode {
     return this.#parts.persistent.ownership.resync.startupChecked();
   }
 
-  /** Skipped at a first start, when no clients are waiting to reconnect, and if no other member could serve them. */
+  /** Skipped on a new node, which has no clients yet, and on a sole member, whose clients have no other member. */
   async warmUp(): Promise<void> {
     const { ownership, store } = this.#parts.persistent;
     if (store.directory.isNew || this.clusterConfig.layout.members.length === 1) return;
