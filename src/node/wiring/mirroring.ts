@@ -155,7 +155,7 @@ export class Mirroring {
   #onConfig(): void {
     if (this.#isClosed) return;
     const { clusterConfig, telemetry } = this.#modules;
-    const { mirrors } = clusterConfig();
+    const { buckets, mirrors } = clusterConfig();
     // Stop the workers of mirrors that are gone. A mirror that was removed and added again has a new `id`.
     for (const [bucket, { worker, mirror }] of this.#workers) {
       if (mirrors?.get(bucket)?.id === mirror.id) continue;
@@ -174,6 +174,9 @@ export class Mirroring {
       this.#workers.set(bucket, { worker, mirror });
       this.service.phaseBegunAt.set(bucket, this.#modules.clock.now());
       if (known === undefined) worker.start();
+      // A `strong` write needs no grace period, because the new source recognises its retry.
+      else if (buckets.get(bucket)?.mode !== "strong")
+        this.#parts.store.commits.mirrorGate.onPhaseChange(bucket, known.mirror, mirror);
       // A read-only site cannot revoke a client's lease, and just drops its timer. The new phase may be writable, so
       // have `LeaseRevoker` restore the timers from the stored leases.
       this.#parts.store.leases.needsRestore = true;

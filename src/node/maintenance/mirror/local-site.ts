@@ -220,8 +220,8 @@ export class LocalSite {
       const timer = clock.after(timeoutMs, () => {
         for (const node of pending) onResponse(node, { kind: "unknown", reason: "deadline" });
       });
-      // A `records` step may take long, so the failure detector must ignore the wait.
-      const isLongPoll = query.records !== undefined;
+      // A barrier may take long, so the failure detector must ignore the wait.
+      const isLongPoll = query.barrier !== undefined;
       const deadline = clock.now() + timeoutMs;
       for (const node of pending) {
         const response =

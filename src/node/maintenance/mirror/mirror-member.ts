@@ -202,7 +202,10 @@ export class MirrorMember {
     // Coordinator-only nodes get no barrier. One that still takes this site for the source would serve `strong` reads
     // here after the peer has begun to write, and they would not be linearizable.
     if (isHandingOver && this.#modules.areCoordinatorsLagging()) return OUTDATED;
-    if (barrier !== undefined) await this.#waitForCommitInProgress();
+    if (barrier !== undefined) {
+      await this.#modules.store.commits.mirrorGate.graceEnded(bucket);
+      await this.#waitForCommitInProgress();
+    }
     if (isHandingOver && !(await this.#endTransactions(bucket))) return BUSY;
 
     const state = this.#bucket(bucket);

@@ -29,7 +29,6 @@ import type { ChangeLog } from "./change-log.ts";
 import {
   queuedMaintenanceOf,
   queuedWriteOf,
-  allowedByMirrors,
   type CopiedRange,
   type MaintenanceTask,
   type MetadataWrite,
@@ -43,6 +42,7 @@ import { indexWritesOf } from "./indexes/key-index.ts";
 import type { IntentLog } from "./indexes/intent-log.ts";
 import type { OpenIntents } from "./indexes/open-intents.ts";
 import type { LeaseTimers } from "./leases/lease-timers.ts";
+import { MirrorGate } from "./mirror-gate.ts";
 import type { Quarantine } from "./quarantine.ts";
 import type { RecordCache } from "./record-cache.ts";
 import type { SpaceWatch } from "./space-watch.ts";
@@ -156,6 +156,7 @@ export class CommitQueue {
   acceptsRecords: (key: RecordKey) => boolean = () => true;
   /** The bytes stored of each bucket with a quota. Every commit updates them. */
   readonly sizes: StoredSizes;
+  readonly mirrorGate: MirrorGate;
   readonly #options: CommitQueueOptions;
   readonly #modules: CommitQueueModules;
   readonly #merger: BatchMerger;
@@ -181,6 +182,7 @@ export class CommitQueue {
     this.#options = options;
     this.#modules = modules;
     this.sizes = new StoredSizes(modules.clock);
+    this.mirrorGate = new MirrorGate(modules.clock);
     this.#merger = new BatchMerger(modules, this.sizes);
     this.#reporter = new CommitReporter(options, modules);
   }
@@ -449,7 +451,7 @@ export class CommitQueue {
     telemetry.metrics.commitWait.with().observe((now - first.queuedAt) / 1_000);
     const writers = this.#waitingWrites.take(this.#options.commitBatchBytesMax, now);
     // Refuses, for example, client writes to a bucket that is a read-only mirror of another cluster's.
-    return allowedByMirrors(writers, this.#modules.clusterConfig?.() ?? {});
+    return this.mirrorGate.admit(writers, this.#modules.clusterConfig?.() ?? {});
   }
 
   #takePuts(): readonly WaitingPut[] {

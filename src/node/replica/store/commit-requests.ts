@@ -11,7 +11,6 @@ import type { Instant } from "../../../ports/clock.ts";
 import type { ReplicaWrite } from "../../../ports/peer-handler.ts";
 import type { StorageWrite } from "../../../ports/storage.ts";
 import type { Span } from "../../../ports/tracing.ts";
-import { isWritable, mirrorOfKey, type MirrorConfig } from "../../../core/mirror/mirror.ts";
 import { NO_INTENTS } from "../../../core/version/strong/intent-list.ts";
 
 // What callers can submit to the `CommitQueue`. Every request for a record becomes a `QueuedWrite`, whose result is
@@ -238,25 +237,4 @@ function afterCorrection(
   const left = corrected(task.key, stored, task.correction, task.watermark);
   // `entries` is the version vector. If it is empty, nothing is left to store.
   return left.entries.length === 0 ? undefined : left;
-}
-
-/**
- * Refuses the writes that the mirrors of their buckets do not allow, and returns the others. Client writes need a
- * writable site. Repairs, copies and mirrored writes are refused only while the site deletes its old copy of the bucket
- * (`clearing`), because they would bring that back.
- */
-export function allowedByMirrors(
-  writes: readonly QueuedWrite[],
-  config: MirrorConfig,
-): readonly QueuedWrite[] {
-  if (config.mirrors === undefined) return writes;
-  return writes.filter(({ key, isClientWrite, isMaintenance, onResponse }) => {
-    const mirror = mirrorOfKey(config, key);
-    const isAllowed =
-      isClientWrite === true
-        ? isWritable(mirror)
-        : isMaintenance === true || mirror?.phase !== "clearing";
-    if (!isAllowed) onResponse({ kind: "refused", reason: "read-only" });
-    return isAllowed;
-  });
 }

@@ -148,7 +148,8 @@ describe("a planned promotion of several buckets", () => {
       for (let step = 0; writableAt(sites, "b") === 0; step++) {
         expect(step).toBeLessThan(5_000);
         if (chance(0.1)) send(PROMOTE);
-        if (chance(0.01)) send({ action: "cancel-promotion" });
+        // Cancellations must end, because they could by chance hit every attempt.
+        if (step < 2_000 && chance(0.01)) send({ action: "cancel-promotion" });
         const node = sites[chance(0.5) ? "a" : "b"].node(2);
         if (step < 200 && chance(0.02) && node.isReady) {
           node.kill();
