@@ -113,12 +113,14 @@ interface OpenedNode {
  * Starts a node with the real disk, clock and network.
  * @param dev the controls of `kv dev`, if that started this process
  * @param mainFile the entry point of `kv`, which workers run
+ * @param stopping ends the warm-up early, because the caller will stop the node
  * @throws KvError when the node must not start
  */
 export async function startNode(
   input: Config,
   dev: DevNodes = NO_DEV,
   mainFile = "",
+  stopping?: AbortSignal,
 ): Promise<RunningNode> {
   const isCoordinator = input.role === "coordinator";
   // A coordinator-only node serves under a lease on the cluster configuration. Members track that lease by the node's
@@ -148,8 +150,7 @@ export async function startNode(
   const clusterUsers = new ClusterUsers(initialUsers, { ...resources, node, log });
   // The gate records the first users at once, even if no request follows.
   node.watchConfig(() => void gate.refusal());
-  telemetry.onScrape(() => showState(node, telemetry));
-  if (storage !== undefined) telemetry.onScrape(() => showLevelStats(storage.stats(), telemetry));
+  updateGaugesOnScrape({ node, storage }, telemetry);
   let draining = false;
   const credentials = watchCredentials(config, { ...resources, clock: systemClock });
   const view = liveView(config, {
@@ -161,7 +162,7 @@ export async function startNode(
     node,
   });
   // The storage may fail while the node waits.
-  await Promise.race([readyForClients(node), ended.promise]);
+  await Promise.race([readyForClients(node, stopping), ended.promise]);
   const api = await openApi(config, { clusterUsers, node, view }, resources).catch(
     async (error: unknown) => {
       mirrorLink.close();
@@ -194,6 +195,14 @@ export async function startNode(
     telemetry.log.info({}, "node has stopped");
   };
   return runningNode(api, stop, ended);
+}
+
+function updateGaugesOnScrape(
+  { node, storage }: OpenedNode,
+  telemetry: ProcessResources["telemetry"],
+): void {
+  telemetry.onScrape(() => showState(node, telemetry));
+  if (storage !== undefined) telemetry.onScrape(() => showLevelStats(storage.stats(), telemetry));
 }
 
 /** Runs `stop` at most once, and settles `ended` with its result. */
@@ -548,7 +557,7 @@ function isDamage(error: unknown): boolean {
  * only after that, because the local replica might otherwise respond from a data directory that is missing acknowledged
  * writes.
  */
-async function readyForClients(node: ServedNode): Promise<void> {
+async function readyForClients(node: ServedNode, stopping?: AbortSignal): Promise<void> {
   await new Promise<void>((resolve) => {
     const timeout = systemClock.after(PEER_REPORTS_MS_MAX, resolve);
     void node.startupChecked().then(() => {
@@ -559,7 +568,7 @@ async function readyForClients(node: ServedNode): Promise<void> {
   // The source of a mirrored bucket accepts writes only after one attempt to poll the other site, which may have
   // been promoted to source meanwhile.
   await node.sourcesChecked();
-  if (node instanceof Node) await node.warmUp();
+  if (node instanceof Node) await node.warmUp(stopping);
 }
 
 function transportOf(

@@ -41,7 +41,7 @@ export function addServe(program: KvCommand, shell: Shell): void {
       const { startNode } = await import("../../node/main.ts");
       // An IPC channel means that a parent started this process: `kv dev`, or an unrelated program.
       const dev = process.channel === undefined ? undefined : new DevParent();
-      const node = await startNode(config, dev, shell.mainFile);
+      const node = await startNode(config, dev, shell.mainFile, shell.signal);
       const { pidFile } = config;
       // Written only after a successful start: until then, the file might belong to another process.
       if (pidFile !== undefined) await writePidFile(pidFile, node);

@@ -271,10 +271,10 @@ export class Node extends BaseNode implements ServedNode {
   }
 
   /** Skipped on a new node, which has no clients yet, and on a sole member, whose clients have no other member. */
-  async warmUp(): Promise<void> {
+  async warmUp(stopping?: AbortSignal): Promise<void> {
     const { ownership, store } = this.#parts.persistent;
     if (store.directory.isNew || this.clusterConfig.layout.members.length === 1) return;
-    await warmUp(this.#parts.environment.clock, () => ownership.clientLoad.totalRequests);
+    await warmUp(this.#parts.environment.clock, () => ownership.clientLoad.totalRequests, stopping);
   }
 
   /** Closes the parts that send requests before the parts that serve them. */

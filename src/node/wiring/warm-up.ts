@@ -10,9 +10,13 @@ const BUSY_REQUESTS_MIN = 10;
  * once, before its code is compiled. Turns of the event loop are then long, and Node.js accepts one connection per turn,
  * so clients would queue here although other nodes could serve them. In an idle cluster it takes one sample.
  */
-export async function warmUp(clock: Clock, replicaRequests: () => number): Promise<void> {
+export async function warmUp(
+  clock: Clock,
+  replicaRequests: () => number,
+  stopping?: AbortSignal,
+): Promise<void> {
   const until = clock.now() + WARM_UP_MS_MAX;
-  while (clock.now() < until) {
+  while (clock.now() < until && stopping?.aborted !== true) {
     const before = replicaRequests();
     await sleep(clock, Math.min(SAMPLE_MS, until - clock.now()));
     if (replicaRequests() - before < BUSY_REQUESTS_MIN) return;

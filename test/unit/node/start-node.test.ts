@@ -1,9 +1,10 @@
 import { createServer, type AddressInfo } from "node:net";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { addressText } from "../../../src/core/address.ts";
 import { parseConfig } from "../../../src/core/config/parse-config.ts";
 import { startNode, type RunningNode } from "../../../src/node/main.ts";
 import { listen } from "../../../src/node/io/listen.ts";
+import { Node } from "../../../src/node/wiring/node.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 function start(
@@ -59,4 +60,20 @@ test("a node with data refuses to start with a different member list unless acce
 test("startup fails with directory-unusable if the data directory cannot be created", async () => {
   const started = start("/proc/none/n1");
   await expect(started).rejects.toMatchObject({ code: "directory-unusable" });
+});
+
+test("a member opens its client port only after its warm-up", async () => {
+  const portHolder = createServer();
+  await listen(portHolder, { host: "127.0.0.1", port: 0 });
+  const { port } = portHolder.address() as AddressInfo;
+  // Only the warm-up frees the port, so a node that listens earlier fails to start.
+  const warmUp = vi
+    .spyOn(Node.prototype, "warmUp")
+    .mockImplementation(async () => void portHolder.close());
+  onTestFinished(() => {
+    warmUp.mockRestore();
+    portHolder.close();
+  });
+  await (await start(temporaryFolder(), { listen: `127.0.0.1:${port}` })).stop();
+  expect(warmUp).toHaveBeenCalledOnce();
 });

@@ -1,7 +1,8 @@
 import { expect, test } from "vitest";
+import { Node } from "../../../src/node/wiring/node.ts";
 import { warmUp } from "../../../src/node/wiring/warm-up.ts";
 import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
-import { drain } from "../../support/virtual/virtual-cluster.ts";
+import { drain, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
 
 test.each([
   { load: "no load", requestsBy: () => 0, waitMs: 250 },
@@ -14,4 +15,28 @@ test.each([
   const endedAt = warmUp(time.clock(), () => requestsBy(time.now())).then(() => time.now());
   await time.advance(10_000);
   expect(await endedAt).toBe(waitMs);
+});
+
+test.each([
+  { member: "a restarted member", nodes: 3, restarts: true, waitMs: 250 },
+  { member: "a new member", nodes: 3, restarts: false, waitMs: 0 },
+  { member: "a sole member", nodes: 1, restarts: true, waitMs: 0 },
+])("$member of an idle cluster warms up for $waitMs ms", async ({ nodes, restarts, waitMs }) => {
+  let node!: Node;
+  const open: typeof Node.open = async (...args) => (node = await Node.open(...args));
+  const cluster = await VirtualCluster.open({ nodes, programs: { 1: { open } } });
+  if (restarts) {
+    cluster.node(1).kill();
+    await cluster.run(cluster.node(1).start());
+  }
+  const begun = cluster.time.now();
+  expect(await cluster.run(node.warmUp().then(() => cluster.time.now() - begun))).toBe(waitMs);
+});
+
+test("a request to stop ends the warm-up with the current sample", async () => {
+  const time = new VirtualTime({ drain });
+  const [clock, stopping] = [time.clock(), new AbortController()];
+  clock.after(300, () => stopping.abort());
+  const endedAt = warmUp(clock, () => time.now(), stopping.signal).then(() => time.now());
+  expect(await time.settled(endedAt)).toBe(500);
 });

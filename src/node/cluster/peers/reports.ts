@@ -104,6 +104,9 @@ export class Reports {
     node: NodeId,
     failure: Failure,
   ): { state: "not-ready" | "unreachable"; reason: string } {
+    // This is the refusal of `own`. A node that does resync sends its report.
+    if (failure.reason === "resynchronising")
+      return { state: "not-ready", reason: "it is starting" };
     const { state } = this.#modules.membership.view(node);
     // A refusal counts as a response of the node, unless the request was never sent.
     const isReached = failure.kind === "refused" && failure.reason !== "not-sent";

@@ -32,7 +32,7 @@ test("a node collects each peer's status report, or the reason why it is missing
     n3: "n3's report",
     n4: "n4's report",
     // n5's reports were never enabled.
-    n5: "not-ready: it is resynchronising",
+    n5: "not-ready: it is starting",
   });
   n2.kill();
   cluster.silence([n3]);
