@@ -10,7 +10,7 @@ import type { ServedNode } from "../../../src/ports/served-node.ts";
 import { StorageError } from "../../../src/ports/storage.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
 import { formerChange, formerPorts, withTimestamps } from "./names.ts";
-import { PREVIOUS_COMMIT, previousRelease, RELEASE_0_5_0, RELEASE_0_7_0 } from "./release.ts";
+import { PREVIOUS_COMMIT, previousRelease, RELEASE_0_5_0, RELEASE_0_6_0 } from "./release.ts";
 
 type OpenArguments = Parameters<Program["open"]>;
 /** Release 0.5.0 calls the cluster configuration `document`. */
@@ -43,7 +43,7 @@ export async function previousReleaseNode(commit = PREVIOUS_COMMIT): Promise<Pro
   const path = pathToFileURL(previousRelease(commit).node).href;
   const previous = (await import(path)) as PreviousExports;
   shareErrors(previous);
-  const hasFormerNames = commit !== PREVIOUS_COMMIT && commit !== RELEASE_0_7_0;
+  const hasFormerNames = commit === RELEASE_0_6_0 || commit === RELEASE_0_5_0;
   return {
     open: async (options, { clusterConfig, ...modules }) => {
       const { layout } = clusterConfig;

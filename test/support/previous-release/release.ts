@@ -7,8 +7,10 @@ import { needsCommit } from "../needs.ts";
 import { PROJECT } from "../project.ts";
 
 /** The commit of the previous release, whose nodes run in one cluster with those of the current one. */
-export const PREVIOUS_COMMIT = "660da3d7";
-export const PREVIOUS_VERSION = "0.8.0";
+export const PREVIOUS_COMMIT = "3ee631f1";
+export const PREVIOUS_VERSION = "0.9.0";
+/** The commit of release 0.8.0, for tests of the features that are gated on 0.9.0. */
+export const RELEASE_0_8_0 = "660da3d7";
 /** The commit of release 0.7.0, for tests of the features that are gated on 0.8.0. */
 export const RELEASE_0_7_0 = "28874f22";
 /** The commit of release 0.6.0, for tests of its leases and of the features that are gated on 0.7.0. */
@@ -41,8 +43,9 @@ export { KvError } from "./src/core/errors.ts";
 export { firstClusterConfig } from "./src/core/layout/cluster-config.ts";
 export { clusterConfigJson } from "./src/core/layout/config-json.ts";
 export { readClusterConfig } from "./src/core/messages/cluster-config.ts";
-export { Node } from "./src/node/node.ts";
+export { Node } from "./src/node/wiring/node.ts";
 export { StorageError } from "./src/ports/storage.ts";`;
+const NODE_MODULE_0_8_0 = NODE_MODULE.replace("node/wiring/node.ts", "node/node.ts");
 const NODE_MODULE_0_5_0 = `
 export { KvError } from "./src/core/errors.ts";
 export { firstClusterDocument as firstClusterConfig } from "./src/core/layout/cluster-document.ts";
@@ -68,22 +71,26 @@ export interface ReleaseBuild {
 
 /** Checks that the git history contains the releases above, as `needs` checks for a program. */
 export function needsPreviousReleases(): boolean {
-  return [PREVIOUS_COMMIT, RELEASE_0_7_0, RELEASE_0_6_0, RELEASE_0_5_0].every((commit) =>
-    needsCommit(commit),
+  return [PREVIOUS_COMMIT, RELEASE_0_8_0, RELEASE_0_7_0, RELEASE_0_6_0, RELEASE_0_5_0].every(
+    (commit) => needsCommit(commit),
   );
 }
 
 /** Builds the previous release, or an earlier one, unless the build is cached. */
 export function previousRelease(commit = PREVIOUS_COMMIT): ReleaseBuild {
   const folder = join(CACHE, `${commit}-${SETTINGS_HASH}`);
-  const isRecent = [PREVIOUS_COMMIT, RELEASE_0_7_0, RELEASE_0_6_0].includes(commit);
-  const module = isRecent ? NODE_MODULE : NODE_MODULE_0_5_0;
-  if (!existsSync(folder)) buildCommit(commit, folder, module);
+  if (!existsSync(folder)) buildCommit(commit, folder, nodeModuleOf(commit));
   return {
     kv: join(folder, "kv"),
     main: join(folder, "dist/kv/main.js"),
     node: join(folder, "dist/node/node.js"),
   };
+}
+
+function nodeModuleOf(commit: string): string {
+  if (commit === PREVIOUS_COMMIT) return NODE_MODULE;
+  const isRecent = [RELEASE_0_8_0, RELEASE_0_7_0, RELEASE_0_6_0].includes(commit);
+  return isRecent ? NODE_MODULE_0_8_0 : NODE_MODULE_0_5_0;
 }
 
 /** Builds only `kv`, of any commit. @returns what `node` runs as `kv` */
