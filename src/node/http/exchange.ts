@@ -243,7 +243,8 @@ export class Exchange {
     if (request instanceof BufferedRequest) return request.takeBody();
     if (length === 0 || this.incoming.readableLength !== length) return undefined;
     this.#hasWholeBody = true;
-    const body: Uint8Array = this.incoming.read();
+    // Without a size, Node.js 26 returns only the first of the buffered chunks.
+    const body: Uint8Array = this.incoming.read(length);
     return body;
   }
 

@@ -1,3 +1,4 @@
+import { assert } from "../../core/assert.ts";
 import { concatBytes, EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { KvError, type Outcome } from "../../core/errors.ts";
 import { BodyBudget } from "./request/body-budget.ts";
@@ -22,7 +23,8 @@ interface BodyLimits {
  */
 export async function readBody(exchange: Exchange, limits: BodyLimits): Promise<Uint8Array> {
   const { request } = exchange;
-  const announced = Number(request.headers["content-length"] ?? 0);
+  const contentLength = request.headers["content-length"];
+  const announced = Number(contentLength ?? 0);
   if (announced > limits.bytesMax) throw tooLargeError(limits);
   if (announced > UNCOUNTED_BYTES_MAX) {
     const { refused = "not-applied", timeoutMs } = limits;
@@ -38,6 +40,12 @@ export async function readBody(exchange: Exchange, limits: BodyLimits): Promise<
   // The request was rejected while its body was arriving. Later chunks were discarded, so the body is incomplete.
   if (exchange.progress === "responded")
     throw new KvError("request-timeout", "the request was rejected while its body was arriving");
+  // A route gets exactly the bytes that the client declared, or none. Both parsers reject a body that ends early, so
+  // another length means that bytes were lost after parsing, and a PUT would store and acknowledge a part of its value.
+  assert(
+    contentLength === undefined || body.length === announced,
+    "a request's body has its declared length",
+  );
   // A client can send its body slowly, and the user may have lost access in the meantime.
   exchange.access.recheck();
   return body;

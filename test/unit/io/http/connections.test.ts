@@ -1,9 +1,10 @@
 // Connection handling of the HTTP API, over raw sockets. The byte budget (clientBytesMax) limits the memory that large
 // requests and responses hold.
 import { once } from "node:events";
+import { IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-properties.ts";
@@ -283,6 +284,15 @@ test("the connection stays open if a write is rejected when its body has arrived
     rawRequest() + rawRequest("Connection: close\r\n"),
   );
   expect(codes(responses)).toEqual(["bucket-not-found", "bucket-not-found"]);
+});
+
+test("a body that Node.js hands over only in part is an error, and nothing is written", async () => {
+  const server = await open();
+  using read = vi.spyOn(IncomingMessage.prototype, "read");
+  read.mockImplementation((size) => (size === 5 ? Buffer.from("va") : null));
+  const request = `${PUT}Content-Length: 5\r\nConnection: close\r\n\r\nvalue`;
+  expect(codes(await exchange(server, request))).toEqual(["internal"]);
+  expect(written).toEqual([]);
 });
 
 describe("Expect: 100-continue", () => {
