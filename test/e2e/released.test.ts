@@ -8,6 +8,7 @@ import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { KvClient, type Reading } from "../../src/client/client.ts";
 import { FORMAT_RELEASE } from "../../src/core/releases/features.ts";
+import { isEarlier } from "../../src/core/releases/release.ts";
 import { kvMain } from "../support/build-of.ts";
 import { previousRelease, needsPreviousReleases } from "../support/previous-release/release.ts";
 import { needs } from "../support/needs.ts";
@@ -60,6 +61,7 @@ const RELEASE_0_5 = { commit: "78f7fd13", version: "0.5.0" };
 const RELEASE_0_6 = { commit: "6ab6a233", version: "0.6.0" };
 const RELEASE_0_7 = { commit: "28874f22", version: "0.7.0" };
 const RELEASE_0_8 = { commit: "660da3d7", version: "0.8.0" };
+const RELEASE_0_9 = { commit: "3ee631f1", version: "0.9.0" };
 /** From 0.4.0 on, the cluster also has a bucket with a change feed. */
 const CONTENTS_WITH_FEED = {
   ...CLUSTER_CONTENTS,
@@ -136,7 +138,7 @@ test.each([
     expected: CONTENTS_WITH_FEED,
     extraBuckets: ["leases"],
   },
-  ...[RELEASE_0_7, RELEASE_0_8].map(({ commit, version }) => ({
+  ...[RELEASE_0_7, RELEASE_0_8, RELEASE_0_9].map(({ commit, version }) => ({
     commit,
     final: version,
     single: 2,
@@ -154,7 +156,7 @@ test.each([
       [...Object.keys(expected), ...extraBuckets].sort(),
     );
     // From 0.8.0 on, a removed bucket's name is freed once its keys are purged.
-    expect(removed).toEqual(commit === RELEASE_0_8.commit ? [] : ["gone"]);
+    expect(removed).toEqual(isEarlier(final ?? "0.1.0", "0.8.0") ? ["gone"] : []);
     expect(buckets.find(({ name }) => name === "single")?.n).toBe(single);
 
     // After finalisation, nodes may write formats that the old release cannot read.
@@ -176,6 +178,7 @@ test.each([
   { ...RELEASE_0_6, expected: CONTENTS_WITH_FEED },
   { ...RELEASE_0_7, expected: CONTENTS_0_7 },
   { ...RELEASE_0_8, expected: CONTENTS_0_7 },
+  { ...RELEASE_0_9, expected: CONTENTS_0_7 },
 ])(
   "a full and an incremental backup of $version are restored completely",
   async ({ commit, expected }) => {

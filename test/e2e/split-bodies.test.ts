@@ -51,7 +51,11 @@ function requestOf(key: string, { route, framing, value, sizes }: Upload): Buffe
       : [`POST /v1/${route}`, Buffer.from(JSON.stringify({ operations }))];
   const head = `${line}?timeout=${TIMEOUT_MS} HTTP/1.1\r\nHost: 127.0.0.1\r\n`;
   if (framing === "chunked") {
-    const chunks = split(body, sizes).flatMap((it) => [`${it.length.toString(16)}\r\n`, it, "\r\n"]);
+    const chunks = split(body, sizes).flatMap((it) => [
+      `${it.length.toString(16)}\r\n`,
+      it,
+      "\r\n",
+    ]);
     return bytesOf(head, "Transfer-Encoding: chunked\r\n\r\n", ...chunks, "0\r\n\r\n");
   }
   const expects = framing === "expect" ? "Expect: 100-continue\r\n" : "";

@@ -7,6 +7,7 @@ import {
   RELEASE_0_5_0,
   RELEASE_0_6_0,
   RELEASE_0_7_0,
+  RELEASE_0_8_0,
 } from "../../support/previous-release/release.ts";
 import { run } from "../../support/processes/run.ts";
 import { PROJECT } from "../../support/project.ts";
@@ -15,7 +16,7 @@ import { compile, expectedOutput, programFolder, runSnippets, snippetsOf } from 
 const git = (...args: readonly string[]): string => run("git", "-C", PROJECT, ...args);
 
 describe.skipIf(!needsPreviousReleases())("with the current client", () => {
-  test.for([RELEASE_0_5_0, RELEASE_0_6_0, RELEASE_0_7_0, PREVIOUS_COMMIT])(
+  test.for([RELEASE_0_5_0, RELEASE_0_6_0, RELEASE_0_7_0, RELEASE_0_8_0, PREVIOUS_COMMIT])(
     "the manual's snippets of release %s compile and print what their comments say",
     async (commit) => {
       const pages = git("grep", "-l", "^```ts", commit, "--", "*.md").trimEnd().split("\n");
@@ -25,7 +26,7 @@ describe.skipIf(!needsPreviousReleases())("with the current client", () => {
     },
   );
 
-  test.for([RELEASE_0_6_0, RELEASE_0_7_0, PREVIOUS_COMMIT])(
+  test.for([RELEASE_0_6_0, RELEASE_0_7_0, RELEASE_0_8_0, PREVIOUS_COMMIT])(
     "the example applications of release %s type-check",
     async (commit) => {
       await using folder = await programFolder();

@@ -8,6 +8,7 @@ import {
   RELEASE_0_5_0,
   RELEASE_0_6_0,
   RELEASE_0_7_0,
+  RELEASE_0_8_0,
 } from "../../support/previous-release/release.ts";
 import { needsCommit } from "../../support/needs.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
@@ -75,7 +76,14 @@ test("auto-batched client calls return the same results as unbatched ones, in ev
 });
 
 // bbc5f6d is release 0.1.0.
-for (const commit of [PREVIOUS_COMMIT, RELEASE_0_7_0, RELEASE_0_6_0, RELEASE_0_5_0, "bbc5f6d"]) {
+for (const commit of [
+  PREVIOUS_COMMIT,
+  RELEASE_0_8_0,
+  RELEASE_0_7_0,
+  RELEASE_0_6_0,
+  RELEASE_0_5_0,
+  "bbc5f6d",
+]) {
   test.runIf(needsCommit(commit))(
     `auto-batched client calls return the same results as unbatched ones on the earlier release ${commit}`,
     async () => {

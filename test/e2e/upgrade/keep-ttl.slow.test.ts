@@ -1,7 +1,11 @@
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { kvMain } from "../../support/build-of.ts";
-import { needsPreviousReleases, previousRelease } from "../../support/previous-release/release.ts";
+import {
+  needsPreviousReleases,
+  previousRelease,
+  RELEASE_0_8_0,
+} from "../../support/previous-release/release.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 import { kv } from "../../support/processes/shell.ts";
@@ -13,7 +17,7 @@ const kept = { bucket, keepTtl: true };
 test.skipIf(!needsPreviousReleases())(
   "update keeps a TTL throughout an upgrade, and other writes take keepTtl once it is finalised",
   async () => {
-    let main = previousRelease().main;
+    let main = previousRelease(RELEASE_0_8_0).main;
     await using cluster = await startCluster({ nodes: 1, main: () => main });
     await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
     await untilFinalised(cluster, client);

@@ -5,7 +5,7 @@ import { etagOf } from "../../../../src/core/version/etag.ts";
 import { Node } from "../../../../src/node/wiring/node.ts";
 import type { TransactionOperation } from "../../../../src/ports/operations.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
-import { needsPreviousReleases } from "../../../support/previous-release/release.ts";
+import { needsPreviousReleases, RELEASE_0_8_0 } from "../../../support/previous-release/release.ts";
 import { restartAllOn } from "../../../support/previous-release/restart-all.ts";
 import { valueOf, type VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import {
@@ -31,7 +31,7 @@ const POSITIONS = [
 ] as const;
 
 async function openOnPreviousRelease(): Promise<VirtualCluster> {
-  const previous = await previousReleaseNode();
+  const previous = await previousReleaseNode(RELEASE_0_8_0);
   const programs = { 1: previous, 2: previous, 3: previous };
   const cluster = await openStrong({ programs, options: { finaliseAfterMs: 0 } });
   await cluster.untilFinalised();

@@ -1,7 +1,7 @@
 // Between distant nodes, a transaction's new secondaries are prepared while its primary is being locked.
 import { expect, test } from "vitest";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
-import { needsPreviousReleases } from "../../../support/previous-release/release.ts";
+import { needsPreviousReleases, RELEASE_0_8_0 } from "../../../support/previous-release/release.ts";
 import { valueOf, type VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { check, inLockOrder, openDistant, ROUND_TRIP_MS } from "./load.ts";
 import { add, lockedKeys, openStrong, put, readAll, transact } from "./support.ts";
@@ -84,7 +84,7 @@ test("a key that has a value, but no cached ballot, is prepared once and keeps i
 });
 
 test.skipIf(!needsPreviousReleases())("release 0.8.0 runs the step as a query", async () => {
-  const previous = await previousReleaseNode();
+  const previous = await previousReleaseNode(RELEASE_0_8_0);
   const programs = { 1: previous, 2: previous, 3: previous };
   const cluster = await openDistant({ programs, options: { finaliseAfterMs: 0 } });
   await cluster.untilFinalised();
