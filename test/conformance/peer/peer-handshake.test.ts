@@ -322,6 +322,20 @@ describe("the peer handshake", () => {
 describe("challenge-response authentication", () => {
   const secret = "a shared secret";
 
+  test("a node survives an upgrade request that is reset before its body arrives", async () => {
+    const { members, member1, member2 } = await twoMembers();
+    await using _listener = await openPeer(member2, members, { secret, handler: echo });
+    using raw = await RawDialler.open(member2.address);
+    const headers = helloHeadersFor(N1, N2, members);
+    await raw.offer(headers);
+    raw.socket.write(upgradeText({ ...headers, "Content-Length": "5" }));
+    raw.socket.resetAndDestroy();
+    // An uncaught error fails the run.
+    await using dialler = await openPeer(member1, members, { secret });
+    await untilConnected(dialler.transport, N2);
+    expect(await sendEcho(dialler.transport, N2)).toBe(ECHO_TEXT);
+  });
+
   test("rejects a handshake replayed on a new connection", async () => {
     const { members, member1, member2 } = await twoMembers();
     const seen: string[] = [];

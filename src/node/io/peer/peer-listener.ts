@@ -160,7 +160,12 @@ export class PeerListener {
     // With TLS the requests come on another socket, which needs a listener of its own.
     this.#server.on("secureConnection", (socket: Socket) => socket.on("error", () => {}));
     this.#server.on("request", (request, response) => this.#challenge(request, response));
-    this.#server.on("upgrade", (request, _, head) => this.#upgrade(request, head));
+    this.#server.on("upgrade", (request, stream, head) => {
+      // A dialler sends no body. While one is incomplete, Node.js 26 passes a wrapper of the socket, which repeats the
+      // socket's errors and would end the process.
+      if (stream === request.socket) this.#upgrade(request, head);
+      else stream.destroy();
+    });
   }
 
   static async open(
