@@ -1,7 +1,7 @@
 // Dialling a peer by name, over real sockets. The resolver is the test's own, and the timeouts count ticks.
 import { once } from "node:events";
-import { createServer, type Socket } from "node:net";
-import { describe, expect, onTestFinished, test } from "vitest";
+import net, { createServer, type Socket } from "node:net";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import type { Member } from "../../../src/core/layout/member.ts";
 import { needs } from "../../support/needs.ts";
 import { issueCertificates } from "../support/certificates.ts";
@@ -48,6 +48,18 @@ test("a node that starts while DNS is down says so, and finds a peer that dials 
   await using _n2 = await openPeer(member2, members);
   await untilConnected(n1.transport, N2);
   expect(n1.transport.peerState(N2)).toMatchObject({ dnsProblem });
+});
+
+test("a silent address delays a name's next one by 250 ms, whatever the default of Node.js", async () => {
+  const { members, member1, member2 } = await namedMembers();
+  const connect = vi.spyOn(net, "connect");
+  onTestFinished(() => connect.mockRestore());
+  await using _n2 = await openPeer(member2, members);
+  await using n1 = await openPeer(member1, members, { lookUp: () => Promise.resolve([LOOPBACK]) });
+  await untilConnected(n1.transport, N2);
+  expect(connect).toHaveBeenCalledWith(
+    expect.objectContaining({ host: "n2.test", autoSelectFamilyAttemptTimeout: 250 }),
+  );
 });
 
 describe.skipIf(!needs("openssl"))("with TLS", () => {

@@ -30,6 +30,12 @@ import { addressesIn } from "./member-addresses.ts";
 /** The errors that different OpenSSL versions give for a plain HTTP response. */
 const NOT_TLS = ["ERR_SSL_WRONG_VERSION_NUMBER", "ERR_SSL_PACKET_LENGTH_TOO_LONG"];
 
+/**
+ * How long a silent address of a peer delays its next one. Node.js 26 waits 500 ms by default, so that two such
+ * addresses would use up the default connect timeout.
+ */
+const ADDRESS_ATTEMPT_MS = 250;
+
 export interface DialOptions {
   /** This node's id, its cluster's id and secrets, and the version of its partition layout (`epoch`). */
   readonly identity: PeerIdentity;
@@ -83,7 +89,13 @@ export async function dial(
 ): Promise<DialledPeer> {
   const { certificates, signal, tlsOptional } = options;
   // undici aborts a request only once it is connected, so the socket needs the signal too, in place of undici's timeout.
-  const tcp = { signal, timeout: 0, lookup: fixedLookup(at.ips), autoSelectFamily: true };
+  const tcp = {
+    signal,
+    timeout: 0,
+    lookup: fixedLookup(at.ips),
+    autoSelectFamily: true,
+    autoSelectFamilyAttemptTimeout: ADDRESS_ATTEMPT_MS,
+  };
   // One connection, because the listener's challenge is valid only on the socket that received it.
   const plain = (): Client =>
     new Client(`http://${addressText(at)}`, { pipelining: 1, connect: tcp });
