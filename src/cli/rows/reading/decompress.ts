@@ -2,6 +2,7 @@ import { pipeline, type Duplex } from "node:stream";
 import * as zlib from "node:zlib";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { Peeked } from "./peeked.ts";
+import { zstdFrames, ZstdFramingError } from "./zstd-frames.ts";
 
 interface Compression {
   readonly name: string;
@@ -37,12 +38,18 @@ export async function* decompressed(
 ): AsyncGenerator<Uint8Array> {
   if (open === undefined) throw new Error(`${name} cannot be decompressed`);
   try {
-    yield* through(chunks, open());
+    for await (const part of name === "zstd" ? zstdFrames(chunks) : [chunks])
+      yield* through<Uint8Array>(part, open());
   } catch (error) {
-    if (!(error instanceof Error && "errno" in error && "code" in error)) throw error;
-    if (!/^(?:Z_|ZSTD_)/.test(String(error.code))) throw error;
+    if (!isDamage(error)) throw error;
     throw new CliError(EXIT.usage, `the ${name} data is damaged or truncated (${error.message})`);
   }
+}
+
+function isDamage(error: unknown): error is Error {
+  if (error instanceof ZstdFramingError) return true;
+  const hasCode = error instanceof Error && "errno" in error && "code" in error;
+  return hasCode && /^(?:Z_|ZSTD_)/.test(String(error.code));
 }
 
 /** An error of either stream ends the reading. */

@@ -86,11 +86,12 @@ const KINDS: readonly Kind[] = [
 
 /** @throws CliError that names the file type and says how to convert it to rows */
 export async function rejectUnsupportedFile(peeked: Peeked, file: string): Promise<void> {
-  const head = await peeked.look((bytes, isAll) =>
-    bytes.length >= MAGIC_BYTES || isAll || bytes.includes("\n")
-      ? bytes.toString("latin1")
-      : undefined,
-  );
+  const head = await peeked.look((bytes, isAll) => {
+    const text = bytes.toString("latin1");
+    // One line is enough, unless it may begin an AOF file, whose signature has several.
+    const isEnough = text.includes("\n") && !/^\*\d+\r\n/.test(text);
+    return isEnough || isAll || bytes.length >= MAGIC_BYTES ? text : undefined;
+  });
   const kind = KINDS.find(({ matches }) => matches(head ?? ""));
   if (kind === undefined) return;
   const typed = file === "-" ? "FILE" : shellWord(file);

@@ -1,6 +1,6 @@
 // How `kv import` detects and parses its input formats.
 import { PassThrough } from "node:stream";
-import { gzipSync } from "node:zlib";
+import zlib, { gzipSync } from "node:zlib";
 import fc from "fast-check";
 import iconv from "iconv-lite";
 import { describe, expect, test } from "vitest";
@@ -379,3 +379,33 @@ test.each([",", "\t"])(
     }
   },
 );
+
+const { zstdCompressSync } = zlib as {
+  zstdCompressSync?: (text: string, options: object) => Buffer;
+};
+
+describe.runIf(zstdCompressSync)("in kv import, zstd data", () => {
+  const CHECKSUM_FLAG = 201;
+  const frame = (content: string, checksum = 0): Buffer =>
+    zstdCompressSync?.(content, { params: { [CHECKSUM_FLAG]: checksum } }) ?? Buffer.alloc(0);
+
+  test.each([7, 100_000])("may have several frames (in chunks of %i bytes)", async (chunkBytes) => {
+    // Long enough for several blocks, one of which is a single repeated byte.
+    const long = "x".repeat(400_000);
+    const content = Buffer.concat([
+      frame(LINES.slice(0, 9), 1),
+      Buffer.from("532a4d1802000000abcd", "hex"), // a skippable frame
+      frame(`${LINES.slice(9)}${JSON.stringify({ key: "b", value: long })}\n`),
+    ]);
+    const { rows, fatalError } = await read(content, {}, chunkBytes);
+    expect([rows.length, fatalError]).toEqual([3, undefined]);
+    expect(rows).toEqual([...EXPECTED_ROWS, `b=${long}`]);
+  });
+
+  test("is fatal if it is cut at any byte, or followed by other data", async () => {
+    const whole = frame(LINES, 1);
+    const cuts = Array.from({ length: whole.length - 4 }, (_, at) => whole.subarray(0, at + 4));
+    for (const content of [...cuts, Buffer.concat([whole, Buffer.from(LINES)])])
+      expect((await read(content)).fatalError ?? "none").toContain("damaged or truncated");
+  });
+});
