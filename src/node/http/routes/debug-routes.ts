@@ -128,7 +128,7 @@ async function measurementEnd(exchange: Exchange, seconds: number, view: NodeVie
   // The connection is silent meanwhile, and would be closed as stuck. node:http resets this after the response.
   if (timeout > 0) socket.setTimeout(timeout + seconds * 1_000);
   while (performance.now() < endsAt && !exchange.hasClientClosed && view.state !== "draining") {
-    await sleep(Math.min(POLL_MS, endsAt - performance.now()));
+    await sleep(Math.max(0, Math.min(POLL_MS, endsAt - performance.now())));
   }
 }
 
