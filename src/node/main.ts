@@ -42,6 +42,7 @@ import { openSecret } from "./io/open-secret.ts";
 import { redialledWithinMs } from "./io/peer/peer-link.ts";
 import { PeerTransport } from "./io/peer/peer-transport.ts";
 import { processView } from "./io/process-view.ts";
+import { limitBufferPool, warnOfUntestedRuntime } from "./io/runtime.ts";
 import { systemClock } from "./io/system-clock.ts";
 import { systemRng } from "./io/system-rng.ts";
 import { systemTelemetry, type SystemTelemetry } from "./io/telemetry.ts";
@@ -335,6 +336,7 @@ async function openResources(
   config: Config,
   channel?: MemberChannel,
 ): Promise<Omit<ProcessResources, "dev">> {
+  limitBufferPool();
   const secret = await openSecret(config);
   const diagnostics = new Diagnostics(config);
   const untraced = systemTelemetry({
@@ -356,6 +358,7 @@ async function openResources(
   if (channel === undefined) {
     warnOfTransitionalSettings(config, { secret, telemetry });
     warnOfSharedAddresses(config, telemetry);
+    warnOfUntestedRuntime(process.versions.node, telemetry);
   }
   const users =
     config.users === undefined ? undefined : await KnownUsers.open(config.users, watching);

@@ -398,10 +398,9 @@ describe("Dockerfile", () => {
     const [image = "", ...others] = new Set(allMatches(/^FROM (\S+)/gm, DOCKERFILE));
     expect(others).toEqual([]);
     const version = onlyMatch(/^node:(\d+\.\d+\.\d+)-bookworm-slim$/, image);
-    const [, least = "", below = ""] = /^>=(\S+) <(\S+)$/.exec(packageJson.engines.node) ?? [];
+    const [, least = ""] = /^>=(\S+)$/.exec(packageJson.engines.node) ?? [];
     const byNumber = new Intl.Collator("en", { numeric: true });
     expect(byNumber.compare(version, least)).toBeGreaterThanOrEqual(0);
-    expect(byNumber.compare(version, below)).toBeLessThan(0);
   });
 
   test("runs as a user who is not root", () => {

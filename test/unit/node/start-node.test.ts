@@ -2,6 +2,7 @@ import { createServer, type AddressInfo } from "node:net";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { addressText } from "../../../src/core/address.ts";
 import { parseConfig } from "../../../src/core/config/parse-config.ts";
+import { copyBytes } from "../../../src/core/encoding/bytes.ts";
 import { startNode, type RunningNode } from "../../../src/node/main.ts";
 import { listen } from "../../../src/node/io/listen.ts";
 import { Node } from "../../../src/node/wiring/node.ts";
@@ -76,4 +77,11 @@ test("a member opens its client port only after its warm-up", async () => {
   });
   await (await start(temporaryFolder(), { listen: `127.0.0.1:${port}` })).stop();
   expect(warmUp).toHaveBeenCalledOnce();
+});
+
+test("in a node's process, a record of 9 KiB keeps no larger slab in memory", async () => {
+  // The default of Node.js 24 and 26.
+  Buffer.poolSize = 64 * 1024;
+  await (await start(temporaryFolder())).stop();
+  expect(copyBytes(new Uint8Array(9 * 1024)).buffer.byteLength).toBe(9 * 1024);
 });
