@@ -1,7 +1,9 @@
 #!/usr/bin/env node
 import process from "node:process";
+import tls from "node:tls";
 import { isatty } from "node:tty";
 import { fileURLToPath } from "node:url";
+import { withIpv6Addresses } from "../client/endpoints/server-identity.ts";
 import { EXIT, Interrupted } from "./exit-code.ts";
 import { fileError } from "./files/file-error.ts";
 import { openReadEnd, openStdout } from "./output/stdout.ts";
@@ -15,6 +17,9 @@ if (unsupported !== undefined) {
 }
 // Loaded only now, because it may not load on an unsupported version.
 const { run } = await import("./program.ts");
+
+// For every TLS connection of this process: to peers, mirrors and proxies, and those of `fetch` and the span exporters.
+tls.checkServerIdentity = withIpv6Addresses(tls.checkServerIdentity);
 
 const interruption = new AbortController();
 /** Receives the signals while kv runs another program. */

@@ -1,5 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { accessSync, existsSync } from "node:fs";
+import { networkInterfaces } from "node:os";
 import process from "node:process";
 import { PROJECT } from "./project.ts";
 
@@ -93,4 +94,12 @@ export function needsFeature(feature: string, probe: () => void): boolean {
     console.warn(`SKIPPED: this suite needs ${feature}: ${String(error)}`);
     return false;
   }
+}
+
+/** Containers often have no IPv6, not even on loopback. */
+export function needsIpv6(): boolean {
+  return needsFeature("the address ::1", () => {
+    const addresses = Object.values(networkInterfaces()).flat();
+    if (!addresses.some((one) => one?.address === "::1")) throw new Error("no interface has it");
+  });
 }

@@ -1,8 +1,10 @@
+import tls from "node:tls";
 import type * as undici from "undici";
 import { unresolvedText, type HostLookups } from "../../core/host-lookups.ts";
 import type { ClientCredentials } from "../options.ts";
 import { areTimersFake, now } from "../timer.ts";
 import { Connection, type ConnectionOptions } from "./connection.ts";
+import { withIpv6Addresses } from "./server-identity.ts";
 import { buildConnector } from "./undici.ts";
 
 const CONNECT_TIMEOUT_MS = 2_000;
@@ -159,6 +161,7 @@ export class Pool {
   #connectorWith(timeout: number): undici.buildConnector.connector {
     return buildConnector({
       ...this.#options.tls,
+      checkServerIdentity: withIpv6Addresses(tls.checkServerIdentity),
       timeout,
       keepAliveInitialDelay: KEEPALIVE_MS,
       lookup: this.#lookups.lookup(LOOKUP_PATIENCE_MS[this.isBackground ? "background" : "call"]),

@@ -2,7 +2,7 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { createServer, type Server, type ServerOptions } from "node:https";
 import type { Socket } from "node:net";
-import { checkServerIdentity, createSecureContext, TLSSocket } from "node:tls";
+import tls, { createSecureContext, TLSSocket } from "node:tls";
 import { fileText } from "../../core/encoding/file-text.ts";
 import { flagOf } from "../../core/config/config.ts";
 import { KvError } from "../../core/errors.ts";
@@ -154,7 +154,8 @@ export function certificateRejection(
   if (!socket.authorized)
     return `the certificate was rejected: ${String(socket.authorizationError)}`;
   if (member === undefined) return undefined;
-  return checkServerIdentity(member.host, socket.getPeerCertificate())?.message;
+  // A named import would miss the correction for IPv6 addresses that cli/main.ts installs.
+  return tls.checkServerIdentity(member.host, socket.getPeerCertificate())?.message;
 }
 
 /** The common name in the client's certificate; undefined when the certificate is not accepted or has no such name. */
