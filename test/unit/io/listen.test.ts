@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo } from "node:net";
+import process from "node:process";
 import { onTestFinished, test, expect } from "vitest";
 import { listen } from "../../../src/node/io/listen.ts";
 
@@ -14,20 +15,24 @@ test("listen() fails with address-in-use and names the address if another server
   });
 });
 
-test("if an outgoing connection occupies the port, the error from listen() says so", async () => {
-  const server = createServer();
-  await listen(server, { host: "127.0.0.1", port: 0 });
-  const client = connect((server.address() as AddressInfo).port, "127.0.0.1");
-  await once(client, "connect");
-  onTestFinished(() => {
-    client.destroy();
-    server.close();
-  });
-  const { localPort: port = 0 } = client;
-  await expect(listen(createServer(), { host: "127.0.0.1", port })).rejects.toMatchObject({
-    code: "address-in-use",
-    message: expect.stringContaining(
-      `127.0.0.1:${port}: the port is temporarily used by an outgoing connection`,
-    ),
-  });
-});
+// On macOS a server may listen on the port of an outgoing connection.
+test.runIf(process.platform === "linux")(
+  "if an outgoing connection occupies the port, the error from listen() says so",
+  async () => {
+    const server = createServer();
+    await listen(server, { host: "127.0.0.1", port: 0 });
+    const client = connect((server.address() as AddressInfo).port, "127.0.0.1");
+    await once(client, "connect");
+    onTestFinished(() => {
+      client.destroy();
+      server.close();
+    });
+    const { localPort: port = 0 } = client;
+    await expect(listen(createServer(), { host: "127.0.0.1", port })).rejects.toMatchObject({
+      code: "address-in-use",
+      message: expect.stringContaining(
+        `127.0.0.1:${port}: the port is temporarily used by an outgoing connection`,
+      ),
+    });
+  },
+);
