@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { InvalidArgumentError, Option } from "commander";
 import { variableOf } from "../../core/config/config.ts";
 import { parseWorkers, WORKERS_MAX } from "../../core/config/workers.ts";
+import { DEV_DIRECTORY_DEFAULT } from "../dev/dev-directory.ts";
 import { PEER_PORT_OFFSET } from "../dev/dev-node.ts";
 import {
   PORT_MAX,
@@ -34,7 +35,8 @@ export function addDev(program: KvCommand, shell: Shell): void {
       "Runs a cluster of separate processes on this machine, until Ctrl-C or until none is left. Its console, " +
         "whose address it prints, can kill, pause and start nodes. A node that dies is reported but not " +
         "restarted. The data stays in --data, and the next run uses it again. " +
-        `Client ports start at --port, peer ports ${PEER_PORT_OFFSET} above it; all listen on loopback only.`,
+        `Client ports start at --port, peer ports ${PEER_PORT_OFFSET} above it; all listen on loopback only. ` +
+        "With the default --data and --port, other commands in this directory use all its nodes as their default endpoints.",
     )
     .option("--nodes <COUNT>", "nodes of a new cluster (default 3)", nodeCount)
     .option(
@@ -63,7 +65,7 @@ export function addDev(program: KvCommand, shell: Shell): void {
     .option(
       "--data <DIR>",
       "directory of the cluster: data, logs (n1.log), process ids (n1.pid)",
-      "./data",
+      DEV_DIRECTORY_DEFAULT,
     )
     .addOption(
       new Option("--proxy <PROXY>", "also run this installed proxy in front of the nodes").choices(

@@ -7,6 +7,7 @@ import { makePrivateFolder } from "../../node/io/files/folders.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 
+export const DEV_DIRECTORY_DEFAULT = "./data";
 const NODES_DEFAULT = 3;
 
 /** The cluster in a directory. It is created once and kept, because nodes reject another cluster's data directories. */

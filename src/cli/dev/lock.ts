@@ -8,7 +8,7 @@ import { commandOf } from "./process-command.ts";
 interface Holder {
   readonly pid: number;
   readonly command: string;
-  /** The URLs that the holder serves, for the error message of a second `kv dev`. */
+  /** The URLs that the holder serves, separated by a comma and a space. */
   readonly serves: string;
 }
 
@@ -53,6 +53,12 @@ export class DevLock {
     }
   }
 
+  /** @returns undefined unless a running `kv dev` holds the lock */
+  static async servedUrls(file: string): Promise<readonly string[] | undefined> {
+    const holder = await holderOf(file);
+    return holder !== undefined && isAlive(holder, file) ? holder.serves.split(", ") : undefined;
+  }
+
   async release(): Promise<void> {
     OWNED_LOCKS.delete(this.#file);
     await rm(this.#file, { force: true });
@@ -77,7 +83,7 @@ async function linked(from: string, to: string): Promise<boolean> {
 async function holderOf(file: string): Promise<Holder | undefined> {
   try {
     const { pid, command, serves } = JSON.parse(await readFile(file, "utf8")) as Partial<Holder>;
-    return pid === undefined || command === undefined || serves === undefined
+    return pid === undefined || command === undefined || typeof serves !== "string"
       ? undefined
       : { pid, command, serves };
   } catch {

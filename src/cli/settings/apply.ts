@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { devEndpoints } from "./dev-endpoints.ts";
 import type { GlobalFlags } from "./global-flags.ts";
 import { effectiveSettings, type Effective, type Env, type Profile } from "./effective.ts";
 import { chosenProfile } from "./profile-file.ts";
@@ -17,14 +18,16 @@ const WITHOUT_PROFILE = new Set([
   "completion",
 ]);
 
+/** For these commands the endpoints are the subject and not a way to the cluster, so their default never grows. */
+const WITHOUT_FAILOVER = new Set(["debug profile", "proxy-config"]);
+
 /** Sets every option that the command line leaves open to the value of its variable or of the profile. */
 export async function applySettings(command: Command, env: Env): Promise<void> {
   const chain = chainOf(command);
   const needsProfile =
     !WITHOUT_PROFILE.has(chain.at(-2)?.name() ?? "") && usersFileOf(command, env) === undefined;
   const profile = needsProfile ? await profileFor(command, env) : undefined;
-  const flags = explicitFlags(command);
-  for (const { name, value, origin } of effectiveSettings({ flags, env, profile })) {
+  for (const { name, value, origin } of await resolveSettings(command, env, profile)) {
     if (origin === "flag" || value === null) continue;
     const owner = chain.find(({ options }) => options.some((one) => one.attributeName() === name));
     owner?.setOptionValueWithSource(name, value, origin);
@@ -37,8 +40,30 @@ export async function settingsOf(
   env: Env,
 ): Promise<{ profile: Profile | undefined; settings: readonly Effective[] }> {
   const profile = await profileFor(command, env);
+  return { profile, settings: await resolveSettings(command, env, profile) };
+}
+
+async function resolveSettings(
+  command: Command,
+  env: Env,
+  profile: Profile | undefined,
+): Promise<readonly Effective[]> {
   const settings = effectiveSettings({ flags: explicitFlags(command), env, profile });
-  return { profile, settings };
+  const isUnset = ({ name, origin }: Effective): boolean =>
+    name === "endpoints" && origin === "default";
+  if (!settings.some(isUnset) || WITHOUT_FAILOVER.has(pathOf(command))) return settings;
+  const value = await devEndpoints(env);
+  if (value === undefined) return settings;
+  return settings.map((one) => (isUnset(one) ? { ...one, value, from: "kv dev" } : one));
+}
+
+/** Such as `debug profile`. */
+function pathOf(command: Command): string {
+  return chainOf(command)
+    .slice(0, -1)
+    .map((one) => one.name())
+    .toReversed()
+    .join(" ");
 }
 
 export function explicitFlags(command: Command): ReadonlyMap<SettingName, string | number> {

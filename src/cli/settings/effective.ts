@@ -18,7 +18,7 @@ export interface Effective {
   /** null: there is none, or each command has its own. */
   readonly value: string | number | null;
   readonly origin: Origin;
-  /** What a user would change: the flag, the variable, the profile; null for a default. */
+  /** What a user would change: the flag, the variable, the profile, `kv dev`; null for a fixed default. */
   readonly from: string | null;
 }
 

@@ -11,7 +11,8 @@ import {
   writeFile,
 } from "node:fs/promises";
 import { join, relative } from "node:path";
-import { beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { DevLock } from "../../../src/cli/dev/lock.ts";
 import { effectiveSettings } from "../../../src/cli/settings/effective.ts";
 import { parseProfiles, profilesText } from "../../../src/cli/settings/profiles.ts";
 import type { SettingName } from "../../../src/cli/settings/table.ts";
@@ -311,5 +312,48 @@ describe("kv profile save under conflicts", () => {
     const result = await kv(["profile", "save", "a", "-b", "x"], { env });
     expect(result.exitCode).toBe(2);
     expect(result.stderr).toContain(`cannot write '${file}'`);
+  });
+});
+
+describe("beside a running kv dev", () => {
+  const FIRST = "http://127.0.0.1:7080";
+  const ALL = [FIRST, "http://127.0.0.1:7081", "http://127.0.0.1:7082"];
+
+  async function holdLock(urls: readonly string[]): Promise<void> {
+    await mkdir(join(home, "data"));
+    const lock = await DevLock.acquire(join(home, "data/dev.lock"), urls.join(", "));
+    onTestFinished(() => lock.release());
+    env = { ...env, PWD: home };
+  }
+
+  test("all its nodes are the default endpoints, and any setting overrides them", async () => {
+    await holdLock(ALL);
+    expect(await settings([])).toMatchObject({ endpoints: { value: ALL.join(), from: "kv dev" } });
+    expect(await settings([], { ...env, KV_ENDPOINTS: FIRST })).toMatchObject({
+      endpoints: { value: FIRST },
+    });
+  });
+
+  test("kv proxy-config still lists only the default endpoint", async () => {
+    await holdLock(ALL);
+    const { stdout } = await kv(["proxy-config", "haproxy"], { env });
+    expect(new Set(stdout.toString().match(/127\.0\.0\.1:708\d/g))).toEqual(
+      new Set(["127.0.0.1:7080"]),
+    );
+  });
+
+  test.each([
+    ["other ports", ["http://127.0.0.1:9000", "http://127.0.0.1:9001"]],
+    ["another machine", [FIRST, "http://other.test:7081"]],
+  ])("a lock that names %s is ignored", async (_, urls) => {
+    await holdLock(urls);
+    expect(await settings([])).toMatchObject({ endpoints: { value: FIRST, from: null } });
+  });
+
+  test("the lock of a kv dev that has crashed is ignored", async () => {
+    await holdLock(ALL);
+    const holder = { pid: 1, command: "kv dev", serves: ALL.join(", ") };
+    await writeFile(join(home, "data/dev.lock"), JSON.stringify(holder));
+    expect(await settings([])).toMatchObject({ endpoints: { value: FIRST } });
   });
 });
