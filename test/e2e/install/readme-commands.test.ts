@@ -27,17 +27,17 @@ const EXIT_CODES = new Map([
 /** A reader would repeat these until the cluster has noticed a kill or a restart. */
 const REPEATABLE = /^(curl|\.\/kv (status|get|key inspect))\b/;
 
-/** The lines of the shell blocks, and the restart that the prose asks for. */
+/** The lines of the shell blocks. */
 function linesOf(page: string): readonly string[] {
-  return [...page.matchAll(/^```sh\n(.*?)\n```$|run it again/gms)].flatMap(
-    ([, block = "npm start"]) => block.split("\n"),
+  return [...page.matchAll(/^```sh\n(.*?)\n```$/gms)].flatMap(([, block = ""]) =>
+    block.split("\n"),
   );
 }
 
 /** What npm would run, without the build, on which other tests are running. */
 function withoutNpm(command: string): string {
   return command
-    .replace(/^npm (?:run )?(\w+)(?: --)?/, (_, name: string) => scripts[name] ?? "false")
+    .replace(/\bnpm (?:run )?(\w+)(?: --)?/, (_, name: string) => scripts[name] ?? "false")
     .replace("node scripts/setup.mjs && ", "");
 }
 
@@ -68,9 +68,9 @@ test.skipIf(!needs("curl") || !needs("nginx") || !needs("openssl"))(
 
     for (const line of lines.filter((each) => !skipped.some((start) => each.startsWith(start)))) {
       const [command = "", comment = ""] = withoutNpm(line).split(/ +# /);
-      if (line.startsWith("npm start")) {
+      if (line.includes("npm start")) {
         await stop();
-        dev = shell(`exec ${command} --port ${port}`, { KV_REQUEST_TIMEOUT_MS: "20000" });
+        dev = shell(`exec env ${command} --port ${port}`, { KV_REQUEST_TIMEOUT_MS: "20000" });
         await dev.waitForOutput(/Ctrl-C stops/);
         continue;
       }
