@@ -41,6 +41,7 @@ import { addUpgradeCommands } from "./commands/upgrade.ts";
 import { addUserCommands } from "./commands/user.ts";
 import { addVersion } from "./commands/version.ts";
 import { addWatch } from "./commands/watch.ts";
+import { devEndpoints } from "./dev/dev-endpoints.ts";
 import { EXIT, EXIT_DOC, exitCodeOf } from "./exit-code.ts";
 import { FORMATS } from "./output/formats.ts";
 import type { GlobalFlags } from "./settings/global-flags.ts";
@@ -182,7 +183,7 @@ function describeProgram(program: KvCommand, shell: Shell, argv: readonly string
     })
     .exitOverride()
     .hook("preAction", async (_program, command) => {
-      await applySettings(command, shell.env);
+      await applySettings(command, shell.env, devEndpoints);
       const ineffective = ineffectiveFlags(command, shell.env);
       if (ineffective !== undefined)
         await new Output(outputOptions(program.opts()), shell).warn(ineffective);

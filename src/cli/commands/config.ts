@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import { redactUrl } from "../../core/redact-url.ts";
+import { devEndpoints } from "../dev/dev-endpoints.ts";
 import { EXIT } from "../exit-code.ts";
 import { addBucketOptions } from "../key-options.ts";
 import type { Output } from "../output/output.ts";
@@ -32,7 +33,7 @@ export function addConfigCommands(program: KvCommand, shell: Shell): void {
   );
   command.run(async (output, _flags: unknown, self: Command) => {
     const { origin } = self.opts<{ origin?: boolean }>();
-    const { profile, settings } = await settingsOf(self, shell.env);
+    const { profile, settings } = await settingsOf(self, shell.env, devEndpoints);
     const shown = settings.map((setting) =>
       setting.name === "endpoints" ? { ...setting, value: redactUrl(`${setting.value}`) } : setting,
     );

@@ -1,5 +1,4 @@
 import type { Command } from "commander";
-import { devEndpoints } from "./dev-endpoints.ts";
 import type { GlobalFlags } from "./global-flags.ts";
 import { effectiveSettings, type Effective, type Env, type Profile } from "./effective.ts";
 import { chosenProfile } from "./profile-file.ts";
@@ -21,13 +20,24 @@ const WITHOUT_PROFILE = new Set([
 /** For these commands the endpoints are the subject and not a way to the cluster, so their default never grows. */
 const WITHOUT_FAILOVER = new Set(["debug profile", "proxy-config"]);
 
+/** Endpoints that replace the fixed default; undefined if there are none. */
+type FindEndpoints = (env: Env) => Promise<string | undefined>;
+
 /** Sets every option that the command line leaves open to the value of its variable or of the profile. */
-export async function applySettings(command: Command, env: Env): Promise<void> {
+export async function applySettings(
+  command: Command,
+  env: Env,
+  devEndpoints: FindEndpoints,
+): Promise<void> {
   const chain = chainOf(command);
   const needsProfile =
     !WITHOUT_PROFILE.has(chain.at(-2)?.name() ?? "") && usersFileOf(command, env) === undefined;
   const profile = needsProfile ? await profileFor(command, env) : undefined;
-  for (const { name, value, origin } of await resolveSettings(command, env, profile)) {
+  for (const { name, value, origin } of await resolveSettings(command, {
+    env,
+    profile,
+    devEndpoints,
+  })) {
     if (origin === "flag" || value === null) continue;
     const owner = chain.find(({ options }) => options.some((one) => one.attributeName() === name));
     owner?.setOptionValueWithSource(name, value, origin);
@@ -38,15 +48,19 @@ export async function applySettings(command: Command, env: Env): Promise<void> {
 export async function settingsOf(
   command: Command,
   env: Env,
+  devEndpoints: FindEndpoints,
 ): Promise<{ profile: Profile | undefined; settings: readonly Effective[] }> {
   const profile = await profileFor(command, env);
-  return { profile, settings: await resolveSettings(command, env, profile) };
+  return { profile, settings: await resolveSettings(command, { env, profile, devEndpoints }) };
 }
 
 async function resolveSettings(
   command: Command,
-  env: Env,
-  profile: Profile | undefined,
+  {
+    env,
+    profile,
+    devEndpoints,
+  }: { env: Env; profile: Profile | undefined; devEndpoints: FindEndpoints },
 ): Promise<readonly Effective[]> {
   const settings = effectiveSettings({ flags: explicitFlags(command), env, profile });
   const isUnset = ({ name, origin }: Effective): boolean =>

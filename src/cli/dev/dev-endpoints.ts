@@ -1,9 +1,9 @@
 import { join } from "node:path";
-import { DEV_DIRECTORY_DEFAULT, DevDirectory } from "../dev/dev-directory.ts";
-import { HOST } from "../dev/dev-node.ts";
-import { DevLock } from "../dev/lock.ts";
-import type { Env } from "./effective.ts";
-import { ENDPOINTS_DEFAULT } from "./table.ts";
+import { DEV_DIRECTORY_DEFAULT, DevDirectory } from "./dev-directory.ts";
+import { HOST } from "./dev-node.ts";
+import { DevLock } from "./lock.ts";
+import type { Env } from "../settings/effective.ts";
+import { ENDPOINTS_DEFAULT } from "../settings/table.ts";
 
 /**
  * The nodes of the `kv dev` that runs in the working directory, so that commands still work while its first node is
