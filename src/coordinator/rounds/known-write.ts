@@ -45,7 +45,7 @@ export async function confirmKnown(
   order: readonly NodeId[],
   { witnesses, attempt: announced }: KnownWrite,
   modules: RoundModules,
-): Promise<Written> {
+): Promise<Written & { readonly record: KvRecord }> {
   assert(witnesses.length > 0, "a replica has reported the write id");
   const { writeId, contentHash } = plan.identity;
   // If the id has left the record's recent writes but is still on a sibling, the replica hashes that sibling instead.
@@ -75,7 +75,7 @@ export async function confirmKnown(
     const stored = { record, timestamp };
     await raiseBarrier(plan, order, { tag: announced.tag, stored }, modules);
   }
-  return { version: { timestamp, writeId }, acked };
+  return { version: { timestamp, writeId }, acked, record };
 }
 
 /**

@@ -1,14 +1,18 @@
 import { reasonText, type ReplicaResponse, type Refusal } from "../../core/response.ts";
 import { assert } from "../../core/assert.ts";
-import { NOTHING_SEEN } from "../../core/causal/causal-context.ts";
+import { NOTHING_SEEN, type CausalContext } from "../../core/causal/causal-context.ts";
 import { bucketWatermark, prunableUpTo } from "../../core/mirror/mirror.ts";
 import { timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
+import type { ActorId } from "../../core/ids.ts";
 import type { ReadResponse } from "../../core/messages/response.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import { checkGrowth } from "../../core/usage/quota.ts";
+import type { KvRecord } from "../../core/version/record.ts";
+import { unlistedHashOf } from "../../core/version/write-identity.ts";
 import { recentOf } from "../../core/version/recent-writes.ts";
 import type { SiblingsRecord } from "../../core/version/siblings/siblings-record.ts";
 import {
+  actorFor,
   checkSiblings,
   highestTimestamp,
   contextAfterWrite,
@@ -159,8 +163,11 @@ export class SiblingsSequencer {
       // A sequencer starts with half of the timeout, so that the coordinator can try another replica.
       // `restoreFullTimeout` gives it the rest once it confirms or replicates a version.
       plan.deadline.restoreFullTimeout();
-      const known = await confirmKnown(plan, order, { witnesses, attempt }, modules);
-      return { ...known, context: plan.context ?? NOTHING_SEEN };
+      const { record, ...known } = await confirmKnown(plan, order, { witnesses, attempt }, modules);
+      const { timestamp } = known.version;
+      // A blind write was free to supersede every version before its own.
+      const watermark = isBlind ? timestamp : stable;
+      return { ...known, context: contextAfterRetry(plan, { record, timestamp, watermark }) };
     }
     checkConnected(plan, modules);
     if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
@@ -182,7 +189,7 @@ export class SiblingsSequencer {
       newest: highestTimestamp(query.newest, before, context),
     });
     checkAbovePruned(plan, timestamp, pruneUpTo);
-    const { actor } = modules.timestamps;
+    const actor = this.#actorOf(plan, before, { context, clock, watermark: stable });
     const version = versionOf(plan, { timestamp, latest: assigned.latest, actor });
     const recent = recentOf(timestamp, plan.identity);
     const marksUpTo = prunableUpTo(plan.mirror, modules.highestWatermark());
@@ -204,6 +211,22 @@ export class SiblingsSequencer {
       acked,
       context: contextAfterWrite(version, { context, before, record, watermark: stable }),
     };
+  }
+
+  #actorOf(
+    plan: SequencerPlan,
+    before: SiblingsRecord | undefined,
+    {
+      context,
+      clock,
+      watermark,
+    }: Readonly<{ context: CausalContext; clock: HlcTimestamp; watermark: HlcTimestamp }>,
+  ): ActorId {
+    const { actor } = this.#modules.timestamps;
+    // The next write drops a tombstone anyway, so no context needs to cover it.
+    if (plan.content === undefined) return actor;
+    const hasSentContext = plan.context !== undefined;
+    return actorFor(actor, before, { context, clock, watermark, hasSentContext });
   }
 
   /** Whether the local disk certainly has every version that the current actor has created. */
@@ -229,6 +252,22 @@ export class SiblingsSequencer {
       throw notSequenced(plan, reasonText(reason));
     }
   }
+}
+
+/** The context for an attempt that found its write in `record`, with this timestamp. */
+function contextAfterRetry(
+  { context = NOTHING_SEEN, content, identity: { writeId } }: SequencerPlan,
+  found: Readonly<{ record: KvRecord; timestamp: HlcTimestamp; watermark: HlcTimestamp }>,
+): CausalContext {
+  const { record, timestamp, watermark } = found;
+  assert(record.mode === "siblings", "a key has one mode");
+  const version = record.versions.find(
+    (it) => it.timestamp === timestamp && it.writeId === writeId,
+  );
+  // Another client may have reused the write id for a value that this one has not seen.
+  if (version === undefined || unlistedHashOf(version) !== unlistedHashOf({ writeId, content }))
+    return context;
+  return contextAfterWrite(version, { context, before: record, record, watermark });
 }
 
 /** Reads the local record of the key. If that fails, this node cannot sequence the write. */

@@ -97,6 +97,13 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     file: "src/core/version/siblings/successor",
     find: "isAlone && knowsOlder ?",
     replace: "only !== undefined ?",
+    also: [
+      {
+        file: "src/core/version/siblings/successor",
+        find: "if (isFullySeen(own))",
+        replace: "if (true)",
+      },
+    ],
   },
   "version-replicated-without-siblings": {
     breaks: "a new version is replicated without the record that it belongs to",
@@ -121,7 +128,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/siblings/siblings-sequencer",
     find: "const timestamp = timestampAfter({\n            own: assigned.timestamp,\n            newest: highestTimestamp(query.newest, before, context),\n        });",
     replace:
-      "const own = modules.timestamps.actor; const held = before?.context.get(own) ?? 0; const timestamp = Math.max(held, context.get(own) ?? 0) + 1;",
+      "const self = modules.timestamps.actor.slice(0, 16); const held = [...(before?.context ?? []), ...context].filter(([it]) => it.startsWith(self)); const timestamp = Math.max(0, ...held.map(([, it]) => it)) + 1;",
     also: [
       {
         file: "src/node/replica/store/directory",

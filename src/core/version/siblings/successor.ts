@@ -1,16 +1,17 @@
 import { filterContext, joinContexts, type CausalContext } from "../../causal/causal-context.ts";
 import { KvError } from "../../errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
-import type { WriteId } from "../../ids.ts";
+import type { ActorId, WriteId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
 import { clientContext } from "./client-context.ts";
-import { dotText } from "../dot.ts";
+import { dotText, type Dot } from "../dot.ts";
+import type { Sibling } from "./sibling.ts";
 import { supersede, survivors, type SupersedingWrite } from "./siblings.ts";
 import type { ActorEntry, SiblingsRecord } from "./siblings-record.ts";
-import type { Version } from "../version.ts";
+import { isSubActor, SUB_ACTORS_MAX, subActorOf } from "./sub-actors.ts";
 
 // The rules by which the sequencer of a `siblings` key turns a client's write into the key's next record: its
-// timestamp, the limits on siblings, and the causal context for the response.
+// timestamp and actor, the limits on siblings, and the causal context for the response.
 //
 // A node gets a new actor after each crash. A record is a version vector with one entry per actor, which holds that
 // actor's remaining versions. `record.siblings` lists them all, tombstones and expired values included.
@@ -118,46 +119,91 @@ export function successor(
 }
 
 /**
+ * A write without a context adds a sub-actor only to a record with fewer entries. Most such writers never send one, and
+ * would use up the sub-actors of those that do.
+ */
+const BLIND_ENTRIES_MAX = 4;
+
+/** What a writer has seen of a key. */
+interface Writer {
+  readonly context: CausalContext;
+  /** Reads may have omitted the versions up to this timestamp that are superseded. */
+  readonly watermark?: HlcTimestamp;
+}
+
+/**
+ * The actor of a new value: one whose earlier versions the writer has all seen, so that {@link contextAfterWrite} can
+ * include the value. That is the node's `own`, a sub-actor that the record lists, or a new one, in this order.
+ *
+ * A record with {@link SUB_ACTORS_MAX} entries gets no new sub-actor, which keeps contexts small. The value then goes to
+ * `own`, and remains as a sibling of its writer's next value unless the writer reads first.
+ *
+ * @param writer.clock versions that have expired by then are dropped by the write
+ */
+export function actorFor(
+  own: ActorId,
+  before: SiblingsRecord | undefined,
+  writer: Writer & { readonly clock: HlcTimestamp; readonly hasSentContext: boolean },
+): ActorId {
+  if (before === undefined) return own;
+  const isFullySeen = (actor: ActorId): boolean => {
+    const seen = writer.context.get(actor) ?? NO_TIMESTAMP;
+    const isUnseen = (it: Sibling): boolean => it.timestamp > seen && !it.isDeadAt(writer.clock);
+    return (
+      !entryOf(before, actor)?.siblings.some(isUnseen) && knowsSuperseded(writer, before, actor)
+    );
+  };
+  if (isFullySeen(own)) return own;
+  let unused: ActorId | undefined;
+  for (let index = 0; index < SUB_ACTORS_MAX; index++) {
+    const actor = subActorOf(own, index);
+    if (entryOf(before, actor) === undefined) unused ??= actor;
+    else if (isFullySeen(actor)) return actor;
+  }
+  const entriesMax = writer.hasSentContext ? SUB_ACTORS_MAX : BLIND_ENTRIES_MAX;
+  return unused !== undefined && before.entries.length < entriesMax ? unused : own;
+}
+
+/**
  * The causal context to return after a write: the writer's context plus, if possible, its new version.
  *
- * A context covers all of an actor's versions up to a timestamp. Suppose that n1 creates A at 10 for one client, and B
- * at 11 for another that has not seen A. A context with B would cover A too, and that client's next write would discard
- * a value that it never saw. So B is included only if both of these hold:
+ * Invariant: it covers no version that the writer has not seen. A context covers all of an actor's versions up to a
+ * timestamp. Suppose that one actor creates A at 10 for one client, and B at 11 for another that has not seen A. A
+ * context with B would cover A too, and that client's next write would discard a value that it never saw. So B is
+ * included only if both of these hold, as {@link actorFor} tries to arrange:
  *
- * - `isAlone`: the record has no other version of n1.
- * - `knowsOlder`: the writer has seen the versions of n1 that were superseded earlier. If another write replaced A,
+ * - `isAlone`: the record has no other version of the actor.
+ * - `knowsOlder`: the writer has seen the actor's versions that were superseded earlier. If another write replaced A,
  *   a replica that has missed that write still has A, and a context with B would discard it there.
- *
- * The second condition is waived if reads no longer report those versions, because no writer could then meet it.
- *
- * @param watermark reads may have omitted the versions up to this timestamp that are superseded
  */
 export function contextAfterWrite(
-  { actor, timestamp }: Version,
-  {
-    context,
-    before,
-    record,
-    watermark = NO_TIMESTAMP,
-  }: {
-    context: CausalContext;
-    before: SiblingsRecord | undefined;
-    record: SiblingsRecord;
-    watermark?: HlcTimestamp;
-  },
+  { actor, timestamp }: Dot,
+  write: Writer & { readonly before: SiblingsRecord | undefined; readonly record: SiblingsRecord },
 ): CausalContext {
-  const entryIn = (of: SiblingsRecord | undefined): ActorEntry | undefined =>
-    of?.entries.find((entry) => entry.actor === actor);
-  const [only, ...others] = entryIn(record)?.siblings ?? [];
-  // The actor's versions up to this timestamp had been superseded before this write.
-  const discardedUpTo = entryIn(before)?.discarded ?? NO_TIMESTAMP;
+  const { context, before, record } = write;
+  const [only, ...others] = entryOf(record, actor)?.siblings ?? [];
   const isAlone = only?.timestamp === timestamp && others.length === 0;
-  const hasSeenOlder = discardedUpTo <= (context.get(actor) ?? NO_TIMESTAMP);
-  // Reads omit superseded versions up to the watermark, and all but the newest 32 actors that have no version left.
-  const knowsOlder =
-    hasSeenOlder || discardedUpTo <= watermark || !clientContext(before).has(actor);
+  const knowsOlder = knowsSuperseded(write, before, actor);
   const seen = reportedPart(context, record);
   return isAlone && knowsOlder ? joinContexts(seen, new Map([[actor, timestamp]])) : seen;
+}
+
+/**
+ * Whether the writer has seen the actor's superseded versions. This is waived if reads no longer report them, because
+ * no writer could then meet it: they omit those up to the watermark, and all but 32 actors that have no version left.
+ */
+function knowsSuperseded(
+  { context, watermark = NO_TIMESTAMP }: Writer,
+  record: SiblingsRecord | undefined,
+  actor: ActorId,
+): boolean {
+  const discardedUpTo = entryOf(record, actor)?.discarded ?? NO_TIMESTAMP;
+  if (discardedUpTo <= Math.max(context.get(actor) ?? NO_TIMESTAMP, watermark)) return true;
+  return !isSubActor(actor) && !clientContext(record).has(actor);
+}
+
+function entryOf(record: SiblingsRecord | undefined, actor: ActorId): ActorEntry | undefined {
+  return record?.entries.find((entry) => entry.actor === actor);
 }
 
 /**

@@ -52,7 +52,8 @@ test("a write prunes a worn-out key on every replica, although its context lists
   await cluster.time.advance(10_000);
   for (const value of ["second", "third"]) await cluster.run(node.put("k", value, { context }));
   await cluster.time.advance(100);
-  expect(cluster.nodes.map((each) => each.siblings("k")?.entries.length)).toEqual([1, 1, 1]);
+  // The node's actor is left, and the sub-actor of the last value.
+  expect(cluster.nodes.map((each) => each.siblings("k")?.entries.length)).toEqual([2, 2, 2]);
   expect((await cluster.run(node.get("k"))).siblings).toHaveLength(3);
 });
 

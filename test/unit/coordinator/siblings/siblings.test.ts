@@ -171,9 +171,59 @@ describe("a siblings bucket (N=3 R=W=2)", () => {
     await cluster.run(n1.put("k", "theirs"));
     const mine = await cluster.run(n1.put("k", "mine"));
     await cluster.run(n1.put("k", "again", { context: contextOf(mine) }));
-    // "mine" survives too: a version vector cannot cover it without covering n1's earlier "theirs".
-    expect(valuesOf(await cluster.run(n1.get("k")))).toEqual(["again", "mine", "theirs"]);
+    expect(valuesOf(await cluster.run(n1.get("k")))).toEqual(["again", "theirs"]);
   });
+
+  test.each([
+    { writers: 2, nodes: 1 },
+    { writers: 10, nodes: 3 },
+    { writers: 32, nodes: 1 },
+  ])(
+    "$writers writers that pass each write's context on through $nodes nodes leave one sibling each",
+    async ({ writers, nodes }) => {
+      const cluster = await open();
+      const absent = contextOf(await cluster.run(cluster.node(1).get("k")));
+      const contexts = Array.from({ length: writers }, () => absent);
+      for (let round = 0; round < 5; round++) {
+        for (const [i, context] of contexts.entries()) {
+          const node = cluster.node(((round + i) % nodes) + 1);
+          contexts[i] = contextOf(await cluster.run(node.put("k", `${i}.${round}`, { context })));
+        }
+      }
+      const last = contexts.map((_, i) => `${i}.4`).toSorted();
+      expect(valuesOf(await cluster.run(cluster.node(1).get("k")))).toEqual(last);
+    },
+  );
+
+  test("a key gets no more than 32 actors from concurrent writers, and the others lose no value", async () => {
+    const cluster = await open({ bucket: { blindWrites: "sibling" } });
+    const n1 = cluster.node(1);
+    const absent = { context: contextOf(await cluster.run(n1.get("k"))) };
+    for (let i = 0; i < 36; i++) {
+      await cluster.run(
+        n1.put("k", "unseen", { context: contextOf(await cluster.run(n1.get("k"))) }),
+      );
+      const mine = await cluster.run(n1.put("k", "mine", absent));
+      await cluster.run(n1.put("k", "again", { context: contextOf(mine) }));
+      expect(valuesOf(await cluster.run(n1.get("k")))).toContain("unseen");
+    }
+    expect(n1.siblings("k")?.entries).toHaveLength(32);
+  });
+
+  test.each(["sibling", "overwrite"] as const)(
+    "the context returned by a retry covers its value, and no other (blindWrites=%s)",
+    async (blindWrites) => {
+      const cluster = await open({ bucket: { blindWrites } });
+      const [n1, n2] = [cluster.node(1), cluster.node(2)];
+      const writeId = writeIdOf("retried");
+      const theirs = await cluster.run(n1.put("k", "theirs"));
+      await cluster.run(n1.put("k", "mine", { writeId }));
+      await cluster.run(n1.put("k", "theirs again", { context: contextOf(theirs) }));
+      const retry = await cluster.run(n2.put("k", "mine", { writeId, attempt: 2 }));
+      await cluster.run(n2.put("k", "again", { context: contextOf(retry) }));
+      expect(valuesOf(await cluster.run(n1.get("k")))).toEqual(["again", "theirs again"]);
+    },
+  );
 
   test("a delete removes only the siblings in its context, and its tombstone is not returned as a sibling", async () => {
     const cluster = await open();

@@ -23,7 +23,7 @@ import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { decodeRecord, digestOf } from "../../../../src/core/version/record.ts";
 import { supersede, survivors } from "../../../../src/core/version/siblings/siblings.ts";
 import type { SiblingsRecord } from "../../../../src/core/version/siblings/siblings-record.ts";
-import { contextAfterWrite } from "../../../../src/core/version/siblings/successor.ts";
+import { actorFor, contextAfterWrite } from "../../../../src/core/version/siblings/successor.ts";
 import type { Version } from "../../../../src/core/version/version.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import { withBitFlipped } from "../support/arbitraries.ts";
@@ -64,13 +64,14 @@ function write(
   before: SiblingsRecord | undefined,
   fields: {
     replica: number;
+    actor?: ActorId;
     timestamp: number;
     name: string;
     context?: CausalContext;
     clock?: HlcTimestamp;
   },
 ): SiblingsRecord {
-  const version = versionOf({ ...fields, actor: actorOf(fields.replica) });
+  const version = versionOf({ ...fields, actor: fields.actor ?? actorOf(fields.replica) });
   const identity = writeIdentity({ ...version, ttlSeconds: undefined });
   const recent = recentOf(version.timestamp, identity);
   const { context = NOTHING_SEEN, clock = NO_TIMESTAMP } = fields;
@@ -163,7 +164,13 @@ class Simulation {
       past: new Set<string>(),
     };
     const name = `${namePrefix}w${(this.#writes += 1)}`;
-    const actor = actorOf(at);
+    const before = this.records[at];
+    const clock = dropsExpired === true ? ALL_EXPIRED_AT : NO_TIMESTAMP;
+    const actor = actorFor(actorOf(at), before, {
+      context: seen.context,
+      clock,
+      hasSentContext: true,
+    });
     const own = this.records[at]?.context.get(actor) ?? 0;
     const timestamp = Math.max(
       (this.#clocks[at] ?? 0) + 1,
@@ -171,9 +178,14 @@ class Simulation {
       (seen.context.get(actor) ?? 0) + 1,
     );
     this.#clocks[at] = timestamp;
-    const before = this.records[at];
-    const clock = dropsExpired === true ? ALL_EXPIRED_AT : NO_TIMESTAMP;
-    const record = write(before, { replica: at, timestamp, name, context: seen.context, clock });
+    const record = write(before, {
+      replica: at,
+      actor,
+      timestamp,
+      name,
+      context: seen.context,
+      clock,
+    });
     this.records[at] = record;
     this.#past.set(name, seen.past);
     this.events[at] = { names: new Set([...(this.events[at]?.names ?? []), name, ...seen.past]) };
@@ -182,7 +194,10 @@ class Simulation {
       before,
       record,
     });
-    const past = returnedContext === seen.context ? seen.past : new Set([...seen.past, name]);
+    const isCovered = returnedContext.get(actor) === timestamp;
+    if (!isCovered && namePrefix === "" && record.entries.length < 32)
+      throw new Error(`the context returned for ${name} does not cover it`);
+    const past = isCovered ? new Set([...seen.past, name]) : seen.past;
     this.#seen.push({ context: returnedContext, past });
   }
 
