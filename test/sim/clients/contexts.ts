@@ -9,14 +9,16 @@ export type ContextChoice = "fresh" | "blind" | "stale" | "foreign" | "last";
 export class Contexts {
   readonly #rng: SeededRng;
   readonly #byKey = new Map<string, string[]>();
+  readonly #written = new Map<string, string>();
 
   constructor(rng: SeededRng) {
     this.#rng = rng;
   }
 
-  note({ key, causality }: Operation): void {
+  note({ key, kind, causality }: Operation): void {
     const context = causality?.context;
     if (context === undefined) return;
+    if (kind !== "get") this.#written.set(key, context);
     const known = this.#byKey.get(key);
     if (known === undefined) this.#byKey.set(key, [context]);
     else if (known.at(-1) !== context) known.push(context);
@@ -32,6 +34,10 @@ export class Contexts {
 
   last(key: string): string | undefined {
     return this.#byKey.get(key)?.at(-1);
+  }
+
+  ofLastWrite(key: string): string | undefined {
+    return this.#written.get(key);
   }
 
   any(key: string): string | undefined {

@@ -202,6 +202,12 @@ export class Workload {
     if (siblings === undefined || plan.kind === "get") return plan;
     const { contexts } = client;
     const { key } = plan;
+    const passesOn = siblings.passesContextsOn === true && client.number % 3 === 0;
+    const context = passesOn ? contexts.ofLastWrite(key) : undefined;
+    if (context !== undefined) {
+      this.#world.sometimes.note("a writer passed on the context of its last write");
+      return { ...plan, context };
+    }
     switch (contexts.choose(siblings)) {
       case "blind":
         return plan;

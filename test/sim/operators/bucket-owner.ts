@@ -204,15 +204,18 @@ export class BucketOwner {
     return this.#any(choices);
   }
 
-  /** Another W, with the lowest R that overlaps it. */
+  /** Another W, with the lowest R that overlaps it; with `variesOverlap`, any W and any such R. */
   #drawQuorums(): Properties {
     const { now, scenario } = this.#world;
     const { n, w: current } = now.clusterConfig.buckets.get(DEFAULT_BUCKET) ?? scenario;
     const least = mayLoseCopies(scenario) ? Math.min(n, scenario.w) : 1;
     const drawn = least + this.#rng.below(Math.max(1, n - least));
-    const w = Math.min(n, drawn < current ? drawn : drawn + 1);
+    const other = Math.min(n, drawn < current ? drawn : drawn + 1);
+    const varies = scenario.variesOverlap === true;
+    const w = varies ? least + this.#rng.below(n - least + 1) : other;
+    const r = n + 1 - w + (varies ? this.#rng.below(w) : 0);
     // If N changes before the request arrives, the request changes it back, so that R and W still overlap.
-    return { r: n + 1 - w, w, ...(scenario.changesN === true && { n }) };
+    return { r, w, ...(scenario.changesN === true && { n }) };
   }
 
   /** Clients that set their own R assume at least this R when they write. */

@@ -37,6 +37,8 @@ export interface SiblingsScenario {
   readonly staleShare: number;
   /** Writes with the context of another key, which is invalid. */
   readonly foreignShare: number;
+  /** Every third client ignores these shares, and writes with the context that its last write of the key returned. */
+  readonly passesContextsOn?: boolean | undefined;
 }
 
 /**
@@ -78,6 +80,8 @@ export interface Scenario {
   readonly changesBuckets?: boolean | undefined;
   /** The operator jumps between any R and W with R + W > N, and all clients leave both to the bucket. */
   readonly switchesQuorums?: boolean | undefined;
+  /** With `switchesQuorums`: R may be higher than W requires, and either may change alone. */
+  readonly variesOverlap?: boolean | undefined;
   /** Changes include `readRepair`, so a read may show an unacknowledged write, and a later one the state before it. */
   readonly changesReadRepair?: boolean | undefined;
   readonly n: number;
@@ -184,6 +188,10 @@ const CHANGES_N_SHARE = 1 / 3;
 const BUCKETS_SHARE = 1 / 4;
 /** Of the runs that change an `lww` or `siblings` bucket. */
 const QUORUM_SWITCHES_SHARE = 3 / 4;
+/** Share of the runs that switch R and W. */
+const VARIED_OVERLAP_SHARE = 1 / 2;
+/** Share of the runs on siblings buckets. */
+const PASSED_CONTEXTS_SHARE = 1 / 3;
 /** Share of the runs on lww buckets. */
 const READ_REPAIR_SHARE = 1 / 4;
 /** Share of the upgrade runs. Joining nodes also run either release. */
@@ -289,22 +297,23 @@ function generateWanted(seed: string, rng: SeededRng, wanted: ScenarioConstraint
   if (wanted.workload === "quorums") {
     const mode = wanted.mode ?? pickOf<Mode>(rng.fork("quorums"), ["lww", "siblings"]);
     const scenario = { ...generateWithWorkload(seed, rng, { mode }), operations: 300 };
-    return withQuorumSwitches(withBuckets(scenario, rng.fork("read repair")));
+    return withQuorumSwitches(withBuckets(scenario, rng.fork("read repair")), rng);
   }
   const scenario = generateAny(seed, rng, wanted);
   const isEligible = wanted.workload === undefined && scenario.changesBuckets === true;
   return isEligible && rng.fork("quorums").fraction() < QUORUM_SWITCHES_SHARE
-    ? withQuorumSwitches(scenario)
+    ? withQuorumSwitches(scenario, rng)
     : scenario;
 }
 
 /** A strong bucket has no R and W to choose, and the previous release does not change them safely. */
-function withQuorumSwitches(scenario: Scenario): Scenario {
+function withQuorumSwitches(scenario: Scenario, rng: SeededRng): Scenario {
   if ((scenario.strong ?? scenario.upgrade) !== undefined) return scenario;
   // Where copies can be lost, W never goes below its first value, so that must leave room above it.
   const quorum = majority(scenario.n);
   const sizes = mayLoseCopies(scenario) && scenario.w > quorum && { r: quorum, w: quorum };
-  return { ...scenario, ...sizes, switchesQuorums: true, weakShare: 0 };
+  const overlap = rng.fork("overlap").fraction() < VARIED_OVERLAP_SHARE && { variesOverlap: true };
+  return { ...scenario, ...sizes, ...overlap, switchesQuorums: true, weakShare: 0 };
 }
 
 function generateAny(seed: string, rng: SeededRng, wanted: ScenarioConstraints): Scenario {
@@ -694,6 +703,7 @@ function generateSiblings(rng: SeededRng, mode: Mode | undefined): SiblingsScena
     blindShare: pick([0, 0.1, 0.3]),
     staleShare: pick([0, 0.05, 0.2]),
     foreignShare: pick([0, 0, 0.02]),
+    ...(rng.fraction() < PASSED_CONTEXTS_SHARE && { passesContextsOn: true }),
   };
 }
 

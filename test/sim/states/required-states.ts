@@ -41,6 +41,7 @@ const REQUIRED_STATES: readonly string[] = [
 const REQUIRED_AMONG_SIBLINGS: readonly string[] = [
   "a read showed siblings",
   "siblings were merged",
+  "a writer passed on the context of its last write",
   "a version vector was pruned up to a watermark",
   "a delete left a value that it had not seen",
   "a siblings write was deduplicated",

@@ -1,3 +1,5 @@
+import { parseActorId } from "../../../src/core/ids.ts";
+import { isSubActor } from "../../../src/core/version/siblings/sub-actors.ts";
 import type { Operation, ReplicaState } from "../../../src/test-bench/checker/history.ts";
 import type { World } from "../world/world.ts";
 
@@ -48,7 +50,8 @@ function countDots(
     }
   }
   const shown = operations.flatMap(({ causality }) => causality?.siblings ?? []);
-  const actors = new Set(shown.map(({ dot }) => dot.slice(0, dot.indexOf("-"))));
+  const all = shown.map(({ dot }) => parseActorId(dot.slice(0, dot.indexOf("-"))));
+  const actors = new Set(all.filter((actor) => !isSubActor(actor)));
   const directories = new Set([...actors].map((actor) => actor.slice(0, DIRECTORY_HEX)));
   sometimes.note("a node wrote under a new actor id", actors.size - directories.size);
 }
