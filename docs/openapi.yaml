@@ -3252,12 +3252,24 @@ components:
           type: [integer, "null"]
           minimum: 1
           maximum: 8
+    Transition:
+      description: |
+        Present while a change of `r` or `w` is pending: the `r` and `w` that requests use until it is safe. Earlier
+        writes are on `storedW` replicas. Ignored in a request.
+      type: object
+      required: [r, w, storedW]
+      properties:
+        r: { type: integer }
+        w: { type: integer }
+        storedW: { type: integer }
+        since: { $ref: "#/components/schemas/DocumentVersion" }
     NamedBucket:
       allOf:
         - $ref: "#/components/schemas/BucketProperties"
         - required: [name, mode, n, r, w, durability, readRepair, ttlSeconds, valueBytesMax]
           properties:
             name: { type: string }
+            transition: { $ref: "#/components/schemas/Transition" }
     Bucket:
       allOf:
         - $ref: "#/components/schemas/NamedBucket"
@@ -4632,9 +4644,7 @@ components:
               - $ref: "#/components/schemas/BucketProperties"
               - properties:
                   name: { type: string }
-                  transition:
-                    description: The `r` and `w` in use until the bucket's are safe. Earlier writes are on `storedW` replicas.
-                    type: object
+                  transition: { $ref: "#/components/schemas/Transition" }
                   next:
                     description: N, R and W after the rebalance in progress; absent if they do not change.
                     $ref: "#/components/schemas/Sizes"

@@ -103,7 +103,8 @@ export async function createBackup(
     omitted: omitted.length > 0 ? omitted : undefined,
     needs: neededBy(copies, earlier),
     buckets: copies.map(({ properties, copied: { isWhole, cursor, rows } }) => ({
-      properties,
+      // Earlier releases restore every field as a property.
+      properties: { ...properties, transition: undefined },
       isWhole,
       cursor,
       rows,

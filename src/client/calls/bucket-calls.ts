@@ -1,3 +1,4 @@
+import type { QuorumTransition } from "../../core/buckets/quorum-transition.ts";
 import { utf8 } from "../../core/encoding/bytes.ts";
 import { parseBucketName } from "../../core/ids.ts";
 import { checkWord, shown } from "../arguments.ts";
@@ -23,6 +24,8 @@ export interface Bucket {
   readonly deletesKeptSeconds: number;
   /** How many leading segments of a key are its partition key. Absent if the entire key places it. */
   readonly partitionSegments?: number | undefined;
+  /** Present while a change of `r` or `w` is pending: the quorums that requests use until it is safe. */
+  readonly transition?: QuorumTransition | undefined;
 }
 
 export interface BucketList {
@@ -33,14 +36,14 @@ export interface BucketList {
 }
 
 /** The properties to set when creating or changing a bucket. `ttlSeconds: null` removes the time to live. */
-export type BucketSettings = Partial<Omit<Bucket, "name">>;
+export type BucketSettings = Partial<Omit<Bucket, "name" | "transition">>;
 
 /** `absent`: only create the bucket. `present`: only change an existing one. If omitted, do either. */
 export type BucketExpectation = "absent" | "present";
 
 /** An R that overlaps every write quorum, even if the bucket's own R is smaller. @returns undefined in strong mode, where every read does */
-export function completeReadQuorum({ mode, n, r, w }: Bucket): number | undefined {
-  return mode === "strong" ? undefined : Math.max(r, n - w + 1);
+export function completeReadQuorum({ mode, n, r, w, transition }: Bucket): number | undefined {
+  return mode === "strong" ? undefined : Math.max(r, n - (transition?.storedW ?? w) + 1);
 }
 
 export const LIST_BUCKETS: ConfigCall<BucketList> = {

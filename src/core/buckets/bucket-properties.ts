@@ -151,7 +151,9 @@ export function parseProperties(json: unknown): Partial<BucketProperties> {
   if (typeof json !== "object" || json === null || Array.isArray(json)) {
     throw invalid("the properties must be a JSON object");
   }
-  const input = Object.entries(json).map(([key, value]: [string, unknown]) => {
+  // A bucket's JSON may have this read-only field, and clients send back what they have read.
+  const entries = Object.entries(json).filter(([key]) => key !== "transition");
+  const input = entries.map(([key, value]: [string, unknown]) => {
     const name = NAMES.find((candidate) => candidate === key);
     if (name === undefined)
       throw invalid(

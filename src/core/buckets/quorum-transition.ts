@@ -1,5 +1,5 @@
 import { assert } from "../assert.ts";
-import type { BucketProperties } from "./bucket.ts";
+import { majority, type BucketProperties } from "./bucket.ts";
 
 // A bucket's `r` and `w` are what the operator asked for. Until those are safe, its `transition` has the quorums that
 // requests use instead. See docs/design/002-buckets.md.
@@ -41,8 +41,8 @@ export function quorumsInUse({ r, w, transition }: Sizes): Quorums {
 }
 
 /**
- * The quorums of configuration `version`, on the way from those in use to the wanted ones. Neither exceeds both its old
- * and its new size. A change back needs no repair, so it is a way out while a member is down.
+ * The quorums of configuration `version`, on the way from those in use to the wanted ones. A change back needs no
+ * repair, so it is a way out while a member is down.
  *
  * @returns undefined if the wanted ones are safe
  */
@@ -52,7 +52,7 @@ export function transitionTo(
   version: number,
 ): QuorumTransition | undefined {
   const mustOverlap = r + w > n;
-  const safeR = mustOverlap ? Math.max(r, Math.min(from.r, n + 1 - from.storedW)) : r;
+  const safeR = coveringR(r, { n, r: from.r, w, storedW: from.storedW });
   const safeW = mustOverlap ? Math.max(w, Math.min(from.w, n + 1 - from.r)) : w;
   if (safeW === w && from.storedW >= w) return undefined;
   if (mustOverlap && from.r + Math.min(from.storedW, from.w) > n) {
@@ -90,10 +90,16 @@ export function awaitsLowerW({ w, transition }: Sizes): boolean {
   return transition !== undefined && transition.w > w;
 }
 
-/** A request's own R. If it overlaps the W in use, as that of a backup does, it must find the earlier writes too. */
+/**
+ * The R to use for a wanted one, be it a bucket's or a request's. If that overlaps W, it also overlaps the earlier writes,
+ * provided that a majority stores them or that reads with the R in use find them. Other writes never had that guarantee,
+ * and giving it to them would cost availability: from R=1 W=1 to R=2 W=2, reads would need all three replicas.
+ */
 export function coveringR(
-  r: number,
-  { n, w, storedW = w }: { readonly n: number; readonly w: number; readonly storedW?: number },
+  wanted: number,
+  { n, r, w, storedW = w }: Omit<Sizes, "transition"> & { readonly storedW?: number },
 ): number {
-  return r + w > n ? Math.max(r, n + 1 - storedW) : r;
+  if (wanted + w <= n) return wanted;
+  const overlapping = n + 1 - storedW;
+  return Math.max(wanted, storedW >= majority(n) ? overlapping : Math.min(r, overlapping));
 }

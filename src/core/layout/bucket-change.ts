@@ -1,10 +1,5 @@
 import { changedBucket, newBucket, parseProperties } from "../buckets/bucket-properties.ts";
-import {
-  bucketNotFound,
-  DEFAULT_BUCKET,
-  majority,
-  type BucketProperties,
-} from "../buckets/bucket.ts";
+import { bucketNotFound, DEFAULT_BUCKET, type BucketProperties } from "../buckets/bucket.ts";
 import { generationOf } from "../buckets/removals.ts";
 import { fieldsOf } from "../encoding/json-fields.ts";
 import { KvError } from "../errors.ts";
@@ -15,7 +10,12 @@ import { isFinal, notFinal } from "./finalisation.ts";
 import type { Bucket } from "./replica-set.ts";
 import { mirrorOf, type Mirror } from "../mirror/mirror.ts";
 import { copiedProperties, type CopiedProperties } from "../mirror/properties.ts";
-import { quorumsInUse, transitionTo, unrecordedQuorums } from "../buckets/quorum-transition.ts";
+import {
+  coveringR,
+  quorumsInUse,
+  transitionTo,
+  unrecordedQuorums,
+} from "../buckets/quorum-transition.ts";
 import { checkSiblingsReplicas } from "./quorum-resize.ts";
 
 // How the creation, modification and removal of buckets and their mirrors change the cluster configuration. All
@@ -184,10 +184,10 @@ function withTransition(config: ClusterConfig, before: Bucket, after: Bucket): B
   if (after.r === before.r && after.w === before.w) return after;
   const transition = transitionTo(after, quorumsInUse(before), config.version + 1);
   if (isFinal(config, FEATURES["quorum-transitions"].since)) return { ...after, transition };
-  // A majority stays within reach, or a bucket with R=N could not be read while a member is down.
-  const mayHide = config.finalisation !== undefined && 2 * after.r <= after.n;
-  const needed = mayHide ? transitionTo(after, unrecordedQuorums(before), 0) : transition;
-  if (needed === undefined || needed.r === after.r) return after;
+  const safeR = coveringR(after.r, { ...unrecordedQuorums(before), n: after.n, w: after.w });
+  // The first finalisation begins no repairs, so no W may rise before it. A new cluster reaches it within seconds.
+  const isSafe = config.finalisation === undefined ? transition === undefined : safeR === after.r;
+  if (isSafe) return after;
   const what = `going from r=${before.r} w=${before.w} to r=${after.r} w=${after.w} could hide acknowledged writes now; it is safe`;
   throw notFinal(what, "quorum-transitions");
 }
@@ -202,11 +202,7 @@ export function withUnrecordedTransitions(
     return after;
   const buckets = new Map(after.buckets);
   for (const [name, bucket] of buckets) {
-    // The default quorums are majorities, which overlap by two if N is even.
-    const isDefault = bucket.r === majority(bucket.n) && bucket.w === bucket.r;
-    const transition = isDefault
-      ? undefined
-      : transitionTo(bucket, unrecordedQuorums(bucket), after.version);
+    const transition = transitionTo(bucket, unrecordedQuorums(bucket), after.version);
     if (transition !== undefined) buckets.set(name, { ...bucket, transition });
   }
   return { ...after, buckets };

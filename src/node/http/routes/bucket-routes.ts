@@ -83,7 +83,8 @@ function bucketJson({ buckets }: ClusterConfig, name: BucketName): object {
   const properties = buckets.get(name);
   if (properties === undefined) throw bucketNotFound(name);
   // An unset quota is omitted, because clients send these properties back, also to releases that have no quotas.
-  return { name, ...propertiesJson(properties), quotaBytes: properties.quotaBytes };
+  const { quotaBytes, transition } = properties;
+  return { name, ...propertiesJson(properties), quotaBytes, transition };
 }
 
 /**

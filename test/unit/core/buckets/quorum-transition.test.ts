@@ -1,12 +1,15 @@
 // A bucket's `transition` holds the quorums that requests use until its new R and W are safe.
+import fc from "fast-check";
 import { expect, test } from "vitest";
 import { quorumOf } from "../../../../src/coordinator/target.ts";
 import {
   DEFAULT_BUCKET as name,
+  majority,
   type BucketProperties,
 } from "../../../../src/core/buckets/bucket.ts";
 import { logsNeeded } from "../../../../src/core/buckets/quorum-sizes.ts";
 import { quorumsInUse } from "../../../../src/core/buckets/quorum-transition.ts";
+import { hasCode } from "../../../../src/core/errors.ts";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
 import {
   firstClusterConfig,
@@ -21,6 +24,7 @@ import {
 import { dataAtRisk } from "../../../../src/core/layout/data-at-risk.ts";
 import type { Bucket } from "../../../../src/core/layout/replica-set.ts";
 import { hasCopiedEnough } from "../../../../src/core/resync/sources.ts";
+import { forAll } from "../support/for-all.ts";
 
 const [N1, N2] = [parseNodeId("n1"), parseNodeId("n2")];
 
@@ -66,6 +70,84 @@ test("in any four changes and repairs, reads overlap all earlier writes, and tho
   };
   visit(cluster(), 2, 4);
 });
+
+type Step = Pick<BucketProperties, "r" | "w"> | "finalise" | "repair" | "switch";
+
+/** The configuration versions that a step creates; none if it is refused. */
+function versionsAfter(config: ClusterConfig, step: Step): readonly ClusterConfig[] {
+  if (step === "repair") return [repaired(config)];
+  if (step === "switch") return [changedConfig(config, { kind: "switch-quorums", name })];
+  if (step === "finalise")
+    return [changedConfig(config, { kind: "finalise", release: "0.9.0", identity: "" })];
+  const change = { kind: "put", name, properties: step, expect: "present" } as const;
+  const first = higherRFirst(config, change);
+  const versions = first === undefined ? [] : [changedConfig(config, first)];
+  try {
+    return [...versions, changedConfig(versions[0] ?? config, change)];
+  } catch (error) {
+    if (!hasCode(error, "upgrade-incomplete")) throw error;
+    return versions;
+  }
+}
+
+const sequences = fc.integer({ min: 2, max: 5 }).chain((n) => {
+  const size = fc.integer({ min: 1, max: n });
+  const pair = fc.record({ r: size, w: size });
+  const other = fc.constantFrom("finalise" as const, "repair" as const, "switch" as const);
+  const steps = fc.array(fc.oneof({ arbitrary: pair, weight: 2 }, other), { maxLength: 12 });
+  return fc.record({ n: fc.constant(n), first: pair, steps });
+});
+
+test.each([undefined, "0.8.0", "0.9.0"])(
+  "no sequence of R and W changes, repairs and a finalisation hides a write (N=2 to 5, finalised at %s)",
+  (release) => {
+    const bases = new Map([2, 3, 4, 5].map((n) => [n, cluster(n, release)]));
+    const overlaps = ({ n, r, w }: Bucket): boolean => r + w > n;
+    const check = ({
+      n,
+      first,
+      steps,
+    }: {
+      n: number;
+      first: Step & object;
+      steps: Step[];
+    }): void => {
+      const base = bases.get(n) as ClusterConfig;
+      const buckets = new Map([[name, { ...bucketOf(base), n, ...first }]]);
+      let config: ClusterConfig = {
+        ...base,
+        buckets,
+        finalisation: release ? base.finalisation : undefined,
+      };
+      // The fewest replicas that store any write, and any write since R + W > N has held.
+      let copies = first.w;
+      let guaranteed = overlaps(bucketOf(config)) ? first.w : n;
+      for (const step of steps) {
+        for (const next of versionsAfter(config, step)) {
+          const [old, bucket] = [bucketOf(config), bucketOf(next)];
+          const [before, { r, w }] = [quorumsInUse(old), quorumsInUse(bucket)];
+          if (step === "repair" && old.transition) copies = guaranteed = before.w;
+          copies = Math.min(copies, w);
+          guaranteed = overlaps(bucket) ? Math.min(guaranteed, w) : n;
+          const isKnown = release === "0.9.0" && copies >= majority(n);
+          const stored = isKnown ? copies : guaranteed;
+          expect(r).toBeLessThanOrEqual(Math.max(bucket.r, before.r, majority(n)));
+          config = next;
+          if (!overlaps(bucket)) continue;
+          expect(r + stored, "reads find earlier writes").toBeGreaterThan(n);
+          expect(
+            (overlaps(old) ? before.r : n) + w,
+            "lagging nodes find new writes",
+          ).toBeGreaterThan(n);
+          const target = { properties: bucket, replicas: next.layout.replicaSet(0, bucket) };
+          expect(quorumOf("r", r, target), "?r= as the bucket's").toBe(r);
+        }
+      }
+      expect(bucketOf(repaired(repaired(config))).transition).toBeUndefined();
+    };
+    forAll([sequences], check, 500);
+  },
+);
 
 test("resyncs, --dead, feeds and a request's own r count on W=2 until the repair for W=3", () => {
   const factsOf = (clusterConfig: ClusterConfig): object => {
@@ -137,7 +219,7 @@ test("before 0.9.0 is final, no transition is stored, and a change that would hi
 test("a W that was raised before 0.9.0 is final permits a lower R only after a repair", () => {
   const raised = set(cluster(3, "0.8.0"), { w: 3 });
   expect(() => set(raised, { r: 1 })).toThrow("once the upgrade to 0.9.0");
-  expect(bucketOf(set(set(raised, { r: 3 }), { r: 2 })).r).toBe(2);
+  expect(() => set(set(raised, { r: 3 }), { r: 2 })).toThrow("once the upgrade to 0.9.0");
   const final = changedConfig(raised, { kind: "finalise", release: "0.9.0", identity: "" });
   const lowered = set(final, { r: 1 });
   expect(quorumsInUse(bucketOf(lowered))).toMatchObject({ r: 2, w: 3, storedW: 2 });

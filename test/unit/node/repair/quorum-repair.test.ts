@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET as name } from "../../../../src/core/buckets/bucket.ts";
 import {
+  valueOf,
   VirtualCluster,
   type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
@@ -48,4 +49,24 @@ test("with a member down, a write succeeds as soon as the change from W=3 to W=2
   cluster.node(3).kill();
   await set(cluster, { r: 2, w: 2 });
   expect((await cluster.run(cluster.node(2).put("key", "v"))).quorum.needed).toBe(2);
+});
+
+test("after R=1 and then W=3, a replica that missed a write does not serve reads alone", async () => {
+  const cluster = await open();
+  const [a, b, c] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+  cluster.cut([c], [a]);
+  await cluster.run(a.put("key", "v"));
+  await set(cluster, { r: 1, w: 2 });
+  await set(cluster, { r: 1, w: 3 });
+  expect(isSwitched(cluster)).toBe(false);
+  expect((await cluster.run(b.get("key"))).quorum.needed).toBe(2);
+  expect(valueOf(await cluster.run(c.get("key")))).toBe("v");
+});
+
+test("with a member down, reads with r=2 still succeed after a change from R=W=1 to R=W=2", async () => {
+  const cluster = await open({ r: 1, w: 1 });
+  cluster.node(3).kill();
+  await set(cluster, { r: 2, w: 2 });
+  expect((await cluster.run(cluster.node(2).get("key", { r: 2 }))).quorum.needed).toBe(2);
+  expect((await cluster.run(cluster.node(2).list({ r: 2 }))).quorum.needed).toBe(2);
 });

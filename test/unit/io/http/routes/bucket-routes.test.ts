@@ -1,5 +1,6 @@
 // The node is one of three members. `documentVersion` is the version of the cluster configuration, initially 1.
 import { afterEach, describe, expect, test } from "vitest";
+import { completeReadQuorum, type Bucket } from "../../../../../src/client/calls/bucket-calls.ts";
 import { KvError } from "../../../../../src/core/errors.ts";
 import { parseBucketName } from "../../../../../src/core/ids.ts";
 import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
@@ -42,6 +43,22 @@ describe("PUT /v1/buckets/{bucket}", () => {
       changes: "off",
       deletesKeptSeconds: 604_800,
     });
+  });
+
+  test("shows a pending change of R and W, which a backup counts on and a client may send back", async () => {
+    const finalisation = { release: "0.9.0", identity: "0".repeat(16) };
+    let config: typeof INITIAL_CONFIG = { ...INITIAL_CONFIG, finalisation };
+    const opened = await startApi({
+      change: (change) => Promise.resolve((config = changedConfig(config, change))),
+    });
+    api = opened;
+    const set = async (properties: object): Promise<Bucket> =>
+      (await fetchFrom(opened, "/v1/buckets/b", put(properties))).json() as Promise<Bucket>;
+    expect(await set({ r: 3, w: 1 })).not.toHaveProperty("transition");
+    const pending = await set({ r: 2, w: 2 });
+    expect(pending).toMatchObject({ r: 2, w: 2, transition: { r: 3, w: 2, storedW: 1 } });
+    expect(completeReadQuorum(pending)).toBe(3);
+    expect(await set({ ...pending, name: undefined, documentVersion: undefined })).toEqual(pending);
   });
 
   test("accepts a request without a body", async () => {
