@@ -2421,8 +2421,7 @@ components:
       name: If-Modified-Since
       in: header
       description: |
-        A `Last-Modified` date. The response is 304 if the version is not newer. The resolution is one second, so a
-        second change within the same second is missed. Prefer `If-None-Match`, which takes precedence.
+        A `Last-Modified` date. The response is 304 if the version is not newer. `If-None-Match` takes precedence.
       schema: { type: string }
       example: Sun, 06 Nov 1994 08:49:37 GMT
     ContentDigest:
@@ -2511,6 +2510,9 @@ components:
       }
     Last-Modified:
       required: true
+      description: |
+        The second of the write. For up to 4 s after the write it is the second before, so that `If-Modified-Since`
+        does not hide another write in the same second.
       schema:
         {
           type: string,

@@ -134,7 +134,7 @@ async function getKey(exchange: Exchange, target: KeyTarget, modules: RouteModul
   const result = wait
     ? await operations.watch(
         requested,
-        (found) => exchange.hasClientClosed || hasChanged(request, found),
+        (found) => exchange.hasClientClosed || hasChanged(request, found, dates),
       )
     : await operations.read(requested);
   // The user may have lost access during the read or the wait. Check that even before a 404, which would reveal that
@@ -163,12 +163,14 @@ function checkSiblingRead(bucket: BucketName, wait: boolean, view: RouteModules[
 }
 
 /** Whether the result differs from the version that the client has. If the client names none, any value counts. */
-function hasChanged(request: RequestHead, found: ReadResult): boolean {
+function hasChanged(request: RequestHead, found: ReadResult, dates: HttpDates): boolean {
   const { version, expired } = found;
   if (isConflict(found)) return !clientHasVersion(request, siblingsEtag(found));
   // The key has no value. That is a change only for a client that has one.
   if (version?.content === undefined || expired) return isConditionalRead(request);
-  return !clientHasVersion(request, etagOf(version), msOfTimestamp(version.timestamp));
+  // A client that polls by date waits until it would get a later one, or it would poll in a busy loop.
+  const modifiedMs = dates.modifiedMs(msOfTimestamp(version.timestamp));
+  return !clientHasVersion(request, etagOf(version), modifiedMs);
 }
 
 /**
@@ -216,7 +218,7 @@ function respondWithVersion(
   if (clientHasVersion(request, etag, modifiedMs)) return exchange.respond(304, headers);
   if (expiresAt !== undefined) headers.push("KV-Expires-At", new Date(expiresAt).toISOString());
   if (leaseFlagOf(version)) headers.push("KV-Lease", "true");
-  headers.push("Last-Modified", dates.modified(modifiedMs));
+  headers.push("Last-Modified", dates.text(dates.modifiedMs(modifiedMs)));
   headers.push("Content-Type", content.contentType ?? DEFAULT_CONTENT_TYPE);
   if (content.contentEncoding !== undefined) {
     headers.push("Content-Encoding", content.contentEncoding);

@@ -78,6 +78,7 @@ const noKeys = async () => ({ cursor: "0", keys: [], uncovered: [] });
 /** Starts the HTTP API of n1, one of three members, on a free port with stubbed operations. */
 export function startApi(overrides: {
   readonly options?: Partial<HttpApiOptions>;
+  readonly wallMs?: () => number;
   readonly operations?: Partial<Operations>;
   readonly mirrors?: Partial<Mirrors>;
   readonly view?: Partial<NodeView>;
@@ -116,7 +117,7 @@ export function startApi(overrides: {
       ...overrides.options,
     },
     {
-      clock: systemClock,
+      clock: { ...systemClock, wallMs: overrides.wallMs ?? (() => systemClock.wallMs()) },
       operations: {
         read: () => Promise.reject(new Error("read is not stubbed")),
         watch: () => Promise.reject(new Error("watch is not stubbed")),
