@@ -38,6 +38,7 @@ servers:
 security:
   - {}
   - token: []
+  - password: []
   - certificate: []
 tags:
   - { name: keys, description: Read and write keys. }
@@ -2067,6 +2068,8 @@ paths:
 components:
   securitySchemes:
     token: { type: http, scheme: bearer, description: "A user's token, created by `kv user add`." }
+    password:
+      { type: http, scheme: basic, description: "The token as the password, with any user name." }
     certificate:
       {
         type: mutualTLS,
@@ -3007,7 +3010,9 @@ components:
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }
         WWW-Authenticate:
-          { description: The authentication scheme., schema: { const: 'Bearer realm="quorate"' } }
+          description: The authentication schemes. A request with `Accept-Language`, as from a browser, is not offered Basic.
+          schema:
+            { enum: ['Bearer realm="quorate"', 'Bearer realm="quorate", Basic realm="quorate"'] }
       content:
         application/problem+json:
           schema: { $ref: "#/components/schemas/Problem401" }

@@ -281,7 +281,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   unauthenticated: {
     title: "Authentication is required",
-    doc: "This route serves only authenticated users; the detail says what is missing. Send your token as `Authorization: Bearer TOKEN`; `kv` reads it from `--token-file` (`KV_TOKEN_FILE`). Without that header, a client certificate works if the node verifies it and its common name is a user name.",
+    doc: "This route serves only authenticated users; the detail says what is missing. Send your token as `Authorization: Bearer TOKEN`, or as the password of Basic authentication; `kv` reads it from `--token-file` (`KV_TOKEN_FILE`). Without that header, a client certificate works if the node verifies it and its common name is a user name.",
   },
   forbidden: {
     title: "The request is not allowed",

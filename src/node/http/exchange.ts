@@ -5,6 +5,7 @@ import { inDoubt } from "../../core/in-doubt.ts";
 import { parseTraceparent, traceFields } from "../../core/trace-context.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Span, Tracer } from "../../ports/tracing.ts";
+import { challengeHeaders } from "./access/credentials.ts";
 import { OPEN_ACCESS, type RequestAccess } from "./access/request-access.ts";
 import type { BodyBudget } from "./request/body-budget.ts";
 import { isCounted, isQueued, type ClientBytes } from "./request/client-bytes.ts";
@@ -468,6 +469,7 @@ export class Exchange {
     const error = this.#isRetriedWrite ? inDoubt(cause) : cause;
     this.#errorCode = error.code;
     const headers = [...problemHeaders(error), "Content-Type", PROBLEM_TYPE];
+    if (error.code === "unauthenticated") headers.push(...challengeHeaders(this.request.headers));
     const body = problemBody(error, this.requestId);
     // The rest of this request is discarded, so the connection cannot be reused.
     if (!this.#isRequestComplete) this.#isLastOnConnection = true;

@@ -8,9 +8,8 @@ import type { Logger } from "../../../ports/telemetry.ts";
 import { certificateNameOf } from "../../io/certificates.ts";
 import { RELAYED_CLIENTS } from "../request/relayed-client.ts";
 import type { RequestHead } from "../request/request-head.ts";
+import { tokenOf } from "./credentials.ts";
 import { hasProxyHeader } from "./origin-guard.ts";
-
-const BEARER = /^bearer +([\w.~+/-]+=*)$/i;
 
 interface UserIndexModules {
   /** Where the users come from, for error messages. */
@@ -92,9 +91,7 @@ export class UserIndex {
     const accepted = this.#accepted.get(socket);
     if (accepted !== undefined && isSameSecret(authorization, accepted.authorization))
       return accepted.user;
-    const token = BEARER.exec(authorization)?.[1];
-    if (token === undefined)
-      throw new KvError("unauthenticated", "the Authorization header must be `Bearer TOKEN`");
+    const token = tokenOf(authorization);
     // The look-up need not take constant time: to guess a hash byte by byte, an attacker would need
     // tokens with chosen hashes.
     const user = this.#byToken.get(hash("sha256", token, "hex"));

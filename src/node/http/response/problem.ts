@@ -46,7 +46,6 @@ export function problemHeaders(error: KvError): string[] {
   if (error.code === "condition-unmet" && error.data.writeId !== undefined) {
     headers.push("KV-Write-Id", error.data.writeId);
   }
-  if (error.code === "unauthenticated") headers.push("WWW-Authenticate", 'Bearer realm="quorate"');
   if (error.data.etag !== undefined) headers.push("ETag", error.data.etag);
   if (error.data.retryAfterMs !== undefined) {
     headers.push("Retry-After", String(Math.ceil(error.data.retryAfterMs / 1_000)));

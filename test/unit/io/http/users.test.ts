@@ -16,6 +16,7 @@ import { systemClock } from "../../../../src/node/io/system-clock.ts";
 import type { Clock } from "../../../../src/ports/clock.ts";
 import type { ListResult } from "../../../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { send } from "../../../support/http/raw-http.ts";
 import { mirrorStatusOf } from "../../../support/processes/cluster-status.ts";
 import { waitFor } from "../../../support/processes/real-kv.ts";
 import { kv } from "../../../support/processes/shell.ts";
@@ -263,9 +264,38 @@ describe("a node with a users file", () => {
     ]);
   });
 
+  test.each(["r", "o", ""])(
+    "takes a token as the Basic password, and its own user's role, with the user name '%s'",
+    async (name) => {
+      await addUser("o", "--role", "operator");
+      const token = await addUser("r", "--role", "reader");
+      const headers = { authorization: `Basic ${btoa(`${name}:${token}`)}` };
+      expect((await fetchFrom(api, "/metrics", { headers })).status).toBe(200);
+      const write = await fetchFrom(api, "/v1/kv/default/k", { method: "PUT", headers });
+      expect(await problemOf(write)).toMatchObject({
+        status: 403,
+        detail: expect.stringContaining("user 'r'"),
+      });
+    },
+  );
+
+  test("offers Basic authentication, except to a browser", async () => {
+    const challengeFor = async (headers: Record<string, string>): Promise<unknown> =>
+      (await send({ port: api.address.port, target: "/metrics", headers })).headers[
+        "www-authenticate"
+      ];
+    expect(await challengeFor({})).toBe('Bearer realm="quorate", Basic realm="quorate"');
+    expect(await challengeFor({ "accept-language": "en" })).toBe('Bearer realm="quorate"');
+  });
+
+  const MALFORMED =
+    "the Authorization header must be `Bearer TOKEN`, or Basic with the token as the password";
   test.each([
-    ["Basic cjp0", "the Authorization header must be `Bearer TOKEN`"],
-    ["Bearer", "the Authorization header must be `Bearer TOKEN`"],
+    [`Basic ${btoa("o:other")}`, "the token belongs to no user in this node's users file"],
+    [`Basic ${btoa("o:")}`, MALFORMED],
+    [`Basic ${btoa("o")}`, MALFORMED],
+    [`Digest ${btoa("o:other")}`, MALFORMED],
+    ["Bearer", MALFORMED],
     ["Bearer other", "the token belongs to no user in this node's users file"],
   ])("returns 401 for 'Authorization: %s': %s", async (authorization, detail) => {
     await addUser("o", "--role", "operator");
