@@ -82,7 +82,7 @@ export interface RunningNode {
 }
 
 /** The process-level resources that a node uses. */
-interface ProcessResources {
+interface ProcessResources extends Pick<Config, "proxiedCertificates"> {
   readonly secret: ClusterSecret;
   readonly telemetry: SystemTelemetry & { readonly tracer: OtelTracer | undefined };
   /** The contents of the watched files (such as certificates and users) that are in use. Workers get them too. */
@@ -360,8 +360,11 @@ async function openResources(
     warnOfSharedAddresses(config, telemetry);
     warnOfUntestedRuntime(process.versions.node, telemetry);
   }
+  const { proxiedCertificates } = config;
   const users =
-    config.users === undefined ? undefined : await KnownUsers.open(config.users, watching);
+    config.users === undefined
+      ? undefined
+      : await KnownUsers.open(config.users, { ...watching, proxiedCertificates });
   const mirrorLink = await HttpMirrorLink.open(config, {
     ...watching,
     certificates,
@@ -371,7 +374,17 @@ async function openResources(
     clock: suspendAwareClock(systemClock),
     requests: telemetry.requests,
   });
-  return { appliedFiles, diagnostics, secret, telemetry, traffic, certificates, users, mirrorLink };
+  return {
+    appliedFiles,
+    diagnostics,
+    secret,
+    telemetry,
+    traffic,
+    certificates,
+    proxiedCertificates,
+    users,
+    mirrorLink,
+  };
 }
 
 /** Warns about settings that are meant only for a transition, because they weaken security if left on. */

@@ -31,6 +31,8 @@ import { endpointsOf } from "../settings/global-flags.ts";
 import type { Shell } from "../shell.ts";
 
 const DISCOVERY_TIMEOUT_MS = 5_000;
+const PUBLIC_NAMES_NOTE =
+  "If browsers reach this proxy at a public host name and the cluster has no users, list that name in the nodes' --public-names, or they get 403.";
 
 export function addProxyConfig(program: KvCommand, shell: Shell): void {
   program
@@ -98,6 +100,7 @@ export function addProxyConfig(program: KvCommand, shell: Shell): void {
       if (settings.nodes.length === 1) {
         await output.note("The proxy has only one node, so requests fail while that node is down.");
       }
+      if (settings.certificate === undefined) await output.note(PUBLIC_NAMES_NOTE);
       return EXIT.ok;
     });
 }

@@ -146,6 +146,7 @@ const OWN: readonly OptionName[] = [
   "tlsKey",
   "tlsCa",
   "tlsClients",
+  "proxiedCertificates",
   "tlsOptional",
   "users",
   "initialUsers",

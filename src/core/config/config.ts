@@ -97,6 +97,11 @@ export const OPTIONS = {
     parse: oneOf("any", "verified"),
     placeholder: "any|verified",
   }),
+  proxiedCertificates: option({
+    default: "ignore",
+    parse: oneOf("ignore", "accept"),
+    placeholder: "ignore|accept",
+  }),
   tlsOptional: option({
     default: "none",
     parse: oneOf("none", "clients", "all"),

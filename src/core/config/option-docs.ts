@@ -25,6 +25,8 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
     "CA certificates (PEM, one or more) used to verify the certificates of members and clients",
   tlsClients:
     "verified: clients need a certificate signed by a CA in --tls-ca (mutual TLS), except for /livez, /readyz, /v1/errors and the console's pages",
+  proxiedCertificates:
+    "accept: a client certificate also identifies the user of a proxied request without a token, so every client of a proxy can act as the proxy's user",
   tlsOptional:
     "who may connect without TLS while a cluster enables or disables it: clients, or all (clients and peers). Until it is none again, an active attacker can downgrade connections to plaintext",
   users:

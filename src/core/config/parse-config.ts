@@ -183,6 +183,10 @@ function checkTls(config: Config): void {
   if (config.tlsOptional !== "none" && config.tlsCert === undefined) {
     throw new KvError("option-invalid", `${flagOf("tlsOptional")} needs ${flagOf("tlsCert")}`);
   }
+  if (config.proxiedCertificates === "accept" && config.tlsClients !== "verified") {
+    const needed = `${flagOf("tlsClients")} verified`;
+    throw new KvError("option-invalid", `${flagOf("proxiedCertificates")} accept needs ${needed}`);
+  }
   if (config.tlsCa === undefined) checkWithoutCa(config);
 }
 

@@ -305,6 +305,31 @@ describe.skipIf(!needs("openssl"))("one member with two workers, TLS and users",
     }
   });
 
+  test("with the option that the 401 names, a proxied request acts as the certificate's user", async () => {
+    const headers = { "x-forwarded-for": "192.0.2.7" };
+    const refusal = await fetch(`${url}/v1/cluster`, { headers });
+    expect(await refusal.text()).toContain("--proxied-certificates accept");
+    const { cert, key } = ca.issue("IP:127.0.0.1");
+    await using accepting = await startCluster({
+      nodes: 1,
+      nodeOptions: {
+        workers: "1",
+        initialUsers: join(folder, "users.json"),
+        tlsClients: "verified",
+        proxiedCertificates: "accept",
+        drainNoticeMs: "0",
+      },
+      nodeEnv: () => ({ KV_TLS_CA: ca.ca, KV_TLS_CERT: cert, KV_TLS_KEY: key }),
+    });
+    const statusOf = async (path: string): Promise<number> =>
+      (await fetch(accepting.node("n1").url + path, { method: "HEAD", headers })).status;
+    await expect
+      .poll(() => Promise.all(["/v1/cluster", "/v1/kv/default/k"].map(statusOf)), {
+        timeout: 60_000,
+      })
+      .toEqual([200, 404]);
+  });
+
   test("a rate limit of 20 is one limit, for one connection and for six", async () => {
     const tls = tlsOf("slow");
     const clients = Array.from({ length: 6 }, () => new Client(url, tls));

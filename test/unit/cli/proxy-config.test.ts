@@ -107,6 +107,15 @@ test.each([
   expect([exitCode, stdout.toString()]).toEqual([2, ""]);
 });
 
+test.each(["nginx", "haproxy"])(
+  "%s: names --public-names, unless it serves HTTPS",
+  async (proxy) => {
+    const line = `${proxy} -e 127.0.0.1:1,127.0.0.1:2`;
+    expect((await proxyConfig(line)).stderr).toContain("--public-names");
+    expect((await proxyConfig(`${line} --tls-cert /site.pem`)).stderr).toBe("");
+  },
+);
+
 describe("kv proxy-config with host names", () => {
   // Nothing listens there, so the check of the names ends at once.
   const NAMES = "-e a.test:1,b.test:1 --resolver 127.0.0.1:1";
@@ -116,7 +125,7 @@ describe("kv proxy-config with host names", () => {
     async (proxy) => {
       const { stderr } = await proxyConfig(`${proxy} -e a.test:1,a.test:2,127.0.0.1:1`);
       expect(stderr).toMatch(/look up a.test only when it starts.*--resolver/);
-      expect((await proxyConfig(`${proxy} -e 127.0.0.1:1,[::1]:1`)).stderr).toBe("");
+      expect((await proxyConfig(`${proxy} -e 127.0.0.1:1,[::1]:1 -q`)).stderr).toBe("");
     },
   );
 

@@ -5,7 +5,7 @@ import type { Logger } from "../../../ports/telemetry.ts";
 import type { ServedNode } from "../../../ports/served-node.ts";
 import type { RequestHead } from "../request/request-head.ts";
 import type { AccessGate } from "./access-gate.ts";
-import { UserIndex, type Authenticator } from "./user-index.ts";
+import { UserIndex, type Authenticator, type CertificatePolicy } from "./user-index.ts";
 
 /** Routes whose GET returns no keys, values or users, and which operators need most when the majority is gone. */
 const STATUS_TARGET =
@@ -15,7 +15,7 @@ const WAIT_MS_MAX = 2_000;
 const STATUS_WAIT_MS_MAX = 250;
 const RETRY_AFTER_MS = 1_000;
 
-interface ClusterUsersModules {
+interface ClusterUsersModules extends CertificatePolicy {
   readonly node: Pick<
     ServedNode,
     | "canCoordinate"
@@ -49,13 +49,12 @@ export class ClusterUsers implements Authenticator {
   #stored: UserIndex | undefined;
 
   constructor(initial: Users | undefined, modules: ClusterUsersModules) {
-    const { node, secret } = modules;
     this.#modules = modules;
     this.initialUsers = initial;
     this.#initial =
-      initial && new UserIndex(initial, { origin: "--initial-users", secret, log: undefined });
+      initial && new UserIndex(initial, { ...modules, origin: "--initial-users", log: undefined });
     this.#load();
-    node.watchConfig(() => this.#load());
+    modules.node.watchConfig(() => this.#load());
   }
 
   /** The fingerprint of the users; undefined if there are none. */
@@ -106,11 +105,10 @@ export class ClusterUsers implements Authenticator {
   }
 
   #load(): void {
-    const { log, node, secret } = this.#modules;
-    const users = node.clusterConfig.access?.users;
+    const users = this.#modules.node.clusterConfig.access?.users;
     if (users === undefined) return;
     this.#stored?.replace(users, "the cluster's users changed");
-    this.#stored ??= new UserIndex(users, { origin: "this cluster", secret, log });
+    this.#stored ??= new UserIndex(users, { ...this.#modules, origin: "this cluster" });
   }
 
   /** It reveals no more than `/readyz`, which needs no user. */

@@ -9,9 +9,9 @@ import {
   WatchedFiles,
   type WatchedFilesModules,
 } from "../../io/files/watched-files.ts";
-import { UserIndex } from "./user-index.ts";
+import { UserIndex, type CertificatePolicy } from "./user-index.ts";
 
-interface KnownUsersModules extends WatchedFilesModules {
+interface KnownUsersModules extends WatchedFilesModules, CertificatePolicy {
   readonly secret: ClusterSecret;
 }
 
@@ -23,8 +23,11 @@ export class KnownUsers extends UserIndex {
   readonly #watched: WatchedFiles<string>;
 
   private constructor(file: string, text: string, modules: KnownUsersModules) {
-    const { secret, telemetry } = modules;
-    super(parseUsers(text), { origin: "this node's users file", secret, log: telemetry.log });
+    super(parseUsers(text), {
+      ...modules,
+      origin: "this node's users file",
+      log: modules.telemetry.log,
+    });
     const source = {
       what: WHAT,
       path: file,

@@ -2,6 +2,7 @@ import type { Socket } from "node:net";
 import type { ClusterSecret } from "../../../core/access/cluster-secret.ts";
 import { userChanges } from "../../../core/access/user-changes.ts";
 import { usersFingerprint, type User, type Users } from "../../../core/access/users.ts";
+import type { Config } from "../../../core/config/config.ts";
 import { hash } from "../../../core/encoding/native/hashes.ts";
 import { KvError } from "../../../core/errors.ts";
 import type { Logger } from "../../../ports/telemetry.ts";
@@ -11,7 +12,9 @@ import type { RequestHead } from "../request/request-head.ts";
 import { tokenOf } from "./credentials.ts";
 import { hasProxyHeader } from "./origin-guard.ts";
 
-interface UserIndexModules {
+export type CertificatePolicy = Partial<Pick<Config, "proxiedCertificates">>;
+
+interface UserIndexModules extends CertificatePolicy {
   /** Where the users come from, for error messages. */
   readonly origin: string;
   readonly secret: ClusterSecret;
@@ -69,13 +72,20 @@ export class UserIndex {
   userOf({ headers, socket }: RequestHead): User {
     const { authorization } = headers;
     if (authorization !== undefined) return this.#ofToken(authorization, socket);
-    if (hasProxyHeader(headers)) {
-      // The connection's certificate is the proxy's, and says nothing about its client.
-      throw new KvError("unauthenticated", "no token was sent, which a proxied request needs");
-    }
     // If a worker process has relayed the request, the socket is the worker's, and it has passed on the name.
     const name = RELAYED_CLIENTS.get(socket)?.certificateName ?? this.#nameOf(socket);
     const user = this.#byName.get(name);
+    // The connection's certificate is the proxy's, and says nothing about its client.
+    if (hasProxyHeader(headers) && this.#modules.proxiedCertificates !== "accept") {
+      const advice =
+        user === undefined
+          ? ""
+          : `; to let it act as the certificate's user '${name}', start the nodes with --proxied-certificates accept`;
+      throw new KvError(
+        "unauthenticated",
+        `no token was sent, which a proxied request needs${advice}`,
+      );
+    }
     if (user !== undefined) return user;
     const why =
       name === "" ? "no token was sent" : `the certificate names '${name}', who is not a user`;

@@ -69,6 +69,7 @@ const SAMPLES: Partial<Record<OptionName, Sample>> = {
   corsOrigins: { good: "https://app.example.com", bad: "app" },
   publicNames: { good: "kv.example.com", bad: "http://kv" },
   tlsClients: { good: "verified", bad: "some" },
+  proxiedCertificates: { good: "accept", bad: "yes" },
   tlsOptional: { good: "clients", bad: "peers" },
   logLevel: { good: "debug", bad: "verbose" },
   acceptDataLoss: { good: "true", bad: "yes" },
@@ -157,13 +158,19 @@ describe("option sources", () => {
       "users",
       "initialUsers",
       "tlsClients",
+      "proxiedCertificates",
       "secretFormer",
       "secretFormerFile",
     ].includes(name);
     const secret: OptionValues = needsSecret ? { secretFile: "f" } : {};
     // A coordinator-only node has no data directory and is not in the peer list.
     const required = name === "role" ? { peers: PEERS } : REQUIRED;
-    const base = { ...required, ...secret, ...(/^tls|ClientCa$/.test(name) && TLS) };
+    const base = {
+      ...required,
+      ...secret,
+      ...(/^tls|ClientCa$/.test(name) && TLS),
+      ...(name === "proxiedCertificates" && { ...TLS, tlsClients: "verified" }),
+    };
     for (const origin of byPrecedence) {
       const others = origin === "file" ? {} : { file: base };
       const own = origin === "file" ? { ...base, [name]: good } : { [name]: good };
@@ -327,6 +334,10 @@ describe("constraints between options", () => {
     [{ tlsKey: "k" }, "--tls-key needs --tls-cert"],
     [{ tlsCa: "a" }, "--tls-ca needs --tls-cert"],
     [{ tlsClients: "verified" }, "--tls-clients verified needs --tls-ca"],
+    [
+      { proxiedCertificates: "accept" },
+      "--proxied-certificates accept needs --tls-clients verified",
+    ],
     [{ tlsOptional: "all" }, "--tls-optional needs --tls-cert"],
     [
       { tlsCert: "c", tlsKey: "k", tlsClients: "verified" },
