@@ -1,13 +1,14 @@
-import { dnsSteps, hasNamedGroups, resolvesPerRequest } from "./nginx-upstreams.ts";
+import { dnsSteps, hasNamedGroups, hasThirdNode, resolvesPerRequest } from "./nginx-upstreams.ts";
 import { duration, isName, type ProxySettings } from "./settings.ts";
 
 /** A named location that sends the request to a node. */
 interface Attempt {
   readonly name: string;
-  readonly target: "first" | "second";
+  readonly target: "first" | "second" | "third";
   readonly directives: readonly string[];
   /** The `error_page` directives. By default a failure is final. */
   readonly onFailure?: readonly string[];
+  readonly isThird?: boolean;
 }
 
 const FINAL = ["error_page 502 504 /problem;", "error_page 500 =502 /problem;"];
@@ -40,7 +41,11 @@ ${resolvesPerRequest(settings) ? WITHOUT_GROUPS : WITH_GROUPS}
 
         # ---- second attempt --------------------------------------------------------------------------${hasNames ? EVERY_ADDRESS : ""}
         ${retries("", [], settings).map(at).join("\n        ")}
-        ${retries("_long", [longTimeout], settings).map(at).join("\n        ")}`;
+        ${retries("_long", [longTimeout], settings).map(at).join("\n        ")}
+
+        # ---- third attempt ---------------------------------------------------------------------------
+        ${thirdAttempts("", [], settings).map(at).join("\n        ")}
+        ${thirdAttempts("_long", [longTimeout], settings).map(at).join("\n        ")}`;
 }
 
 function retries(
@@ -48,10 +53,7 @@ function retries(
   timeout: readonly string[],
   settings: ProxySettings,
 ): readonly Attempt[] {
-  const everyAddress = [
-    "proxy_next_upstream error timeout;",
-    `proxy_next_upstream_timeout ${duration(settings.readTimeoutMs - 100)};`,
-  ];
+  const third = hasThirdNode(settings) ? `"@\${kv_after_retry}${suffix}"` : `@back${suffix}`;
   const again: Attempt = {
     name: `again${suffix}`,
     target: "second",
@@ -59,10 +61,10 @@ function retries(
       ...timeout,
       "set $kv_attempt $kv_attempt_again;",
       "limit_req zone=kv_retries burst=200 nodelay;",
-      ...(settings.nodes.some(isName) ? everyAddress : []),
+      ...(settings.nodes.some(isName) ? everyAddress(settings) : []),
     ],
+    onFailure: [`error_page 502 504 = ${third};`, "error_page 500 =502 /problem;"],
   };
-  if (resolvesPerRequest(settings)) return [again];
   const refused: Attempt = {
     name: `refused${suffix}`,
     target: "second",
@@ -73,13 +75,34 @@ function retries(
       "error_page 500 =502 /problem;",
     ],
   };
+  return hasNamedGroups(settings) ? [refused, again] : [again];
+}
+
+function thirdAttempts(
+  suffix: string,
+  timeout: readonly string[],
+  settings: ProxySettings,
+): readonly Attempt[] {
+  const back: Attempt = {
+    name: `back${suffix}`,
+    target: "first",
+    directives: [...BACK, ...timeout],
+    isThird: true,
+  };
+  const last: Attempt = {
+    name: `last${suffix}`,
+    // The first group has the third node, and skips the first one if that cannot be reached.
+    target: resolvesPerRequest(settings) ? "third" : "first",
+    directives: [...LAST, ...timeout, ...everyAddress(settings)],
+    isThird: true,
+  };
+  return hasThirdNode(settings) ? [back, last] : [back];
+}
+
+function everyAddress({ readTimeoutMs }: ProxySettings): readonly string[] {
   return [
-    ...(hasNamedGroups(settings) ? [refused] : []),
-    {
-      ...again,
-      onFailure: [`error_page 502 504 = @back${suffix};`, "error_page 500 =502 /problem;"],
-    },
-    { name: `back${suffix}`, target: "first", directives: [...BACK, ...timeout] },
+    "proxy_next_upstream error timeout;",
+    `proxy_next_upstream_timeout ${duration(readTimeoutMs - 100)};`,
   ];
 }
 
@@ -90,15 +113,22 @@ const BACK = [
   "set $kv_attempt $kv_attempt_back;",
 ];
 
+const LAST = [
+  "# Two nodes have failed, but a third may be enough for the request's quorum.",
+  "set $kv_attempt $kv_attempt_last;",
+];
+
 /** One location for each DNS server. Each passes a 502 on to the next, which tries only if no node was contacted. */
 function locationsOf(
-  { name, target, directives, onFailure = FINAL }: Attempt,
+  { name, target, directives, onFailure = FINAL, isThird = false }: Attempt,
   settings: ProxySettings,
 ): string {
   const scheme = settings.upstreamTls === undefined ? "http" : "https";
   const upstream = resolvesPerRequest(settings) ? `$kv_${target}` : `${target}_$kv_node`;
   const nameAt = (step: number): string => (step === 0 ? name : `${name}_dns${step + 1}`);
-  const locations = dnsSteps(settings).map((dns, step, { length }): string => {
+  // A third attempt has one location, which queries all servers, because nginx allows a request only ten redirects.
+  const steps = isThird ? [[]] : dnsSteps(settings);
+  const locations = steps.map((dns, step, { length }): string => {
     const lines = [
       ...(step === 0 ? [] : ['if ($upstream_status ~ "[0-9]$") { return 502; }']),
       ...dns,
@@ -119,7 +149,7 @@ const WITH_GROUPS = `        # A request picks a group first_kvN at random, and 
         # An attempt without a response marks its node as down in that group for 15 s. Marks can be stale, as in a
         # rolling restart, so both nodes are listed again as backups, which are never marked.`;
 
-const WITHOUT_GROUPS = `        # A request picks a node at random. Its first attempt goes to $kv_first, and its retry to $kv_second.
+const WITHOUT_GROUPS = `        # A request picks a node at random. Its first attempt goes to $kv_first, and its retries to $kv_second and $kv_third.
         # With several DNS servers, an attempt whose name did not resolve continues in the location of the next.`;
 
 const EVERY_ADDRESS = `

@@ -1,7 +1,7 @@
 import { ERROR_DOCS } from "../../core/error-docs.ts";
 import { ERRORS, type ErrorCode } from "../../core/errors.ts";
 import { alternatives, KEY_METHODS, WRITE_METHODS } from "../../core/key-operations.ts";
-import { hasNamedGroups } from "./nginx-upstreams.ts";
+import { hasNamedGroups, hasThirdNode } from "./nginx-upstreams.ts";
 import { isName, type ProxySettings } from "./settings.ts";
 
 /** The errors that nginx reports itself, with their `detail`. */
@@ -44,6 +44,7 @@ export function nginxMaps(settings: ProxySettings): string {
     retryMap(settings),
     ...refusals,
     BACK_MAPS,
+    ...(hasThirdNode(settings) ? [LAST_MAPS] : []),
     RETRY_BUDGET,
     "",
     RESPONSE_MAPS,
@@ -150,6 +151,20 @@ const BACK_MAPS = String.raw`    # Empty if the request returns to its first gro
     map "$upstream_bytes_sent|$kv_op $http_kv_attempt" $kv_attempt_back {
         "~:.*[1-9].*\|(write|batch) 0*[0-2]?$" 2;
         default $kv_attempt_again;
+    }`;
+
+const LAST_MAPS = String.raw`    # A third node is tried if none has responded and at most one got the request. So failed connections do not use up
+    # the retry, and nodes that are too busy to respond get no more load.
+    map "$upstream_header_time|$upstream_bytes_sent" $kv_after_retry {
+        "~\|[0,: ]*$" last; # a name that did not resolve has a header time too
+        "~\d.*\|" back;
+        "~[1-9].*[,:].*[1-9]" back;
+        default last;
+    }
+    # @last may send a PUT or DELETE to several nodes. nginx never resends a POST or PATCH of which it has sent a byte.
+    map "$kv_method $http_kv_attempt" $kv_attempt_last {
+        "~^(PUT|DELETE) 0*[0-2]?$" 2;
+        default $kv_attempt_back;
     }`;
 
 const RETRY_BUDGET = String.raw`    # One partitioned node returns a few 504s, but an overloaded cluster returns many, and retries would add to its load.

@@ -95,14 +95,15 @@ function hostMaps(routes: readonly Route[], settings: Settings): readonly string
     const route = fixed.find(({ own }) => own === node);
     return route === undefined ? addressText(node.address) : `fixed_${route.name}`;
   };
-  const entries = (role: "own" | "retry"): string =>
-    routes.map((route) => `${route.name} ${target(route[role])};`).join(" ");
+  const entries = (role: "own" | "retry" | "partner"): string =>
+    routes.map((route) => `${route.name} ${target(route[role] ?? route.own)};`).join(" ");
   return [
     ...fixed.map(
       ({ own }) => `upstream ${target(own)} { server ${addressText(own.address)} max_fails=0; }`,
     ),
     `map $kv_node $kv_first { ${entries("own")} }`,
     `map $kv_node $kv_second { ${entries("retry")} }`,
+    `map $kv_node $kv_third { ${entries("partner")} }`,
   ];
 }
 
@@ -120,6 +121,10 @@ function routeOf(own: ProxiedNode, at: number, ring: readonly ProxiedNode[]): Ro
     others.find(({ zone }) => zone !== node.zone) ?? others.find((other) => other !== node);
   const retry = apartFrom(own) ?? own;
   return { name: serverName(at), own, partner: apartFrom(retry), retry };
+}
+
+export function hasThirdNode({ nodes }: Settings): boolean {
+  return nodes.length >= 3;
 }
 
 /** Whether a server in an upstream group may have several addresses. */

@@ -234,6 +234,18 @@ describe.skipIf(!needs("dnsmasq") || !needsOwnHostsFile())("host names", () => {
       await expectNoMoreTrafficAt(site, third);
     });
 
+    test("no request fails while one node is unknown and another is down", async () => {
+      const site = new Site();
+      const nodes = await site.startNodes(["127.0.0.1", "127.0.0.1", "127.0.0.1"]);
+      await nodes[0]?.close();
+      await site.startProxy(program, {
+        upstreams: nodes.map((node, at) => `n${at + 1}.test:${portOf(node)}`),
+        resolvers: [(await startDnsServer(OTHERS)).address],
+        readyNodes: 1,
+      });
+      await expectSuccess(site);
+    });
+
     test("a write that is rejected with 503 goes to another node", async () => {
       const { site, dns, third } = await startWithoutThirdNode();
       await dns.serve(`${OTHERS}127.0.0.3 n3.test`);
