@@ -57,8 +57,7 @@ backend any_read from front
     ${pool(servers, socket)}
 
 # ---- streams -----------------------------------------------------------------------------------------
-# HAProxy's own errors are events with status 200 here, so that an EventSource reconnects. Any origin may read them:
-# they contain no data, and a failed CORS check also closes an EventSource permanently. The backups are used while
+# HAProxy's own errors are events with status 200 here, so that an EventSource reconnects. The backups are used while
 # no node is ready.
 backend stream from front
     balance roundrobin
@@ -66,13 +65,10 @@ backend stream from front
     retry-on conn-failure empty-response response-timeout 503 504
     http-request set-timeout server ${longTimeout}
     http-request set-var(txn.last_event_id) req.fhdr(Last-Event-ID)
-    http-request set-var(txn.origin) req.fhdr(Origin)
     ${FAILURE_EVENTS}
     acl own res.hdr(X-Own) event
     http-after-response set-status 200 if own
     http-after-response set-header Cache-Control no-store if own
-    http-after-response set-header Access-Control-Allow-Origin %[var(txn.origin)] if own { var(txn.origin) -m found }
-    http-after-response set-header Access-Control-Allow-Credentials true if own
     ${lines(servers, (server) => `server ${server.name} ${ready(server)}`)}
     ${lines(primaries, (server, id) => `server any${id} ${socket(server)} backup`)}
 

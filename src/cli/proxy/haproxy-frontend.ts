@@ -9,6 +9,7 @@ export function haproxyFrontend({ certificate }: ProxySettings): string {
 frontend public from front
     bind "$KV_LISTEN"${certificate === undefined ? "" : ' ssl crt "$KV_TLS_CERT"'}
     maxconn "$KV_CLIENTS_MAX"
+    http-request set-var(txn.origin) req.fhdr(Origin)
     # Buffers the complete request, so that it can be retried. A slow client gets as much time as a node allows.
     http-request wait-for-body time 60s
 
@@ -79,7 +80,7 @@ const DEFAULTS = `defaults front
     retries 1
     option redispatch 1
 
-    # HAProxy's own errors, with the titles of docs/errors.md. X-Own distinguishes its own 503 from a node's. The
+    # HAProxy's own errors, with the titles of docs/errors.md. X-Own distinguishes them from a node's. The
     # frontend removes this header.
     http-error ${rejection("request-invalid", "HAProxy could not parse the request")}
     http-error ${rejection("route-not-found", "HAProxy proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, /v1/mirrors/{bucket}/replication, /v1/batch, /v1/transaction, /v1/transaction/read and /v1/errors/{code}")}
@@ -120,7 +121,13 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
     http-request set-var(txn.once) bool(true) if large || batch !has_write_id || transaction !has_write_id
     http-request set-var(txn.patient) bool(true) if { var(txn.once) -m bool }
 
-    http-after-response set-status 502 if { res.hdr(X-Own) 503 }
+    acl own res.hdr(X-Own) -m found
+    http-after-response set-status 502 if own { status 503 }
+    # Any origin may read HAProxy's own errors. They contain no data, and HAProxy does not know the nodes' --cors-origins.
+    http-after-response set-header Access-Control-Allow-Origin %[var(txn.origin)] if own { var(txn.origin) -m found }
+    http-after-response set-header Access-Control-Allow-Credentials true if own
+    http-after-response set-header Access-Control-Expose-Headers "KV-Request-Id, KV-Write-Id" if own
+    http-after-response set-header Vary Origin if own
     http-after-response del-header X-Own
 
     use_backend stream if { var(txn.stream) -m bool } { method GET }

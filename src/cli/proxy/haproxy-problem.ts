@@ -24,7 +24,7 @@ export const CLOSED_REPLY: string = `http-error status 400 ${reply(problemJson("
 
 export const FAILURE_REPLIES: string = FAILURES.map(([status, code, cause]): string => {
   const json = problemJson(code, detailOf(cause), ATTEMPT_ADVICE);
-  return `http-error status ${status} ${reply(json)}${status === 503 ? " hdr X-Own 503" : ""}`;
+  return `http-error status ${status} ${reply(json)}`;
 }).join("\n    ");
 
 export const FAILURE_EVENTS: string = FAILURES.map(([status, code, cause]): string => {
@@ -38,7 +38,7 @@ function detailOf(cause: string): string {
 }
 
 function reply(json: string): string {
-  const headers = `hdr KV-Request-Id ${REQUEST_ID} hdr KV-Write-Id %[var(txn.own_write_id)]`;
+  const headers = `hdr KV-Request-Id ${REQUEST_ID} hdr KV-Write-Id %[var(txn.own_write_id)] hdr X-Own problem`;
   return String.raw`content-type application/problem+json lf-string '${json}'\n ${headers}`;
 }
 

@@ -61,6 +61,11 @@ const PROBLEM_LOCATIONS = String.raw`        # ---- nginx's own errors, as probl
             add_header Allow $problem_allow always;
             add_header KV-Request-Id $kv_request_id always;
             add_header KV-Write-Id $problem_write_id always;
+            # Any origin may read these errors. They contain no data, and nginx does not know the nodes' --cors-origins.
+            add_header Access-Control-Allow-Origin $http_origin always;
+            add_header Access-Control-Allow-Credentials true always;
+            add_header Access-Control-Expose-Headers "Allow, KV-Request-Id, KV-Write-Id" always;
+            add_header Vary Origin always;
             set $problem '{$problem_kind,"status":$status,"instance":"$kv_request_id",$problem_write_id_member$problem_outcome}';
             if ($problem_is_event) {
                 error_page 418 =200 /problem-event;
@@ -70,7 +75,7 @@ const PROBLEM_LOCATIONS = String.raw`        # ---- nginx's own errors, as probl
         }
 
         # A stream's error is an event with status 200, because any other status closes an EventSource permanently.
-        # Any origin may read this: it contains no data, and a failed CORS check also closes an EventSource permanently.
+        # So does a failed CORS check.
         location = /problem-event {
             internal;
             default_type text/event-stream;

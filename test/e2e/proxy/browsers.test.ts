@@ -2,6 +2,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { send } from "../../support/http/raw-http.ts";
 import { describeEachProxy } from "../../support/proxy/each-proxy.ts";
 import { startProxy } from "../../support/proxy/proxy.ts";
+import { startProxyWithStubs } from "../../support/proxy/proxy-with-stubs.ts";
 import { startApi } from "../../unit/io/http/api.ts";
 
 const BROWSER = {
@@ -49,5 +50,38 @@ describeEachProxy("a node without users", (program) => {
       { connection: "close", "accept-language": "*", "accept-encoding": "gzip, br" },
     ])
       expect(await isRefused(headers), JSON.stringify(headers)).toBe(false);
+  });
+});
+
+describeEachProxy("a page of another origin", (program) => {
+  test("can read the proxy's own errors, but no response that the node does not allow it", async () => {
+    const origin = "https://app.example.com";
+    const { port, nodes } = await startProxyWithStubs(program, () => ({ status: 503 }));
+    const put = { port, method: "PUT", target: "/v1/kv/b/k", headers: { origin } };
+    const ofNode = await send(put);
+    expect([ofNode.status, ofNode.headers["access-control-allow-origin"]]).toEqual([
+      503,
+      undefined,
+    ]);
+
+    for (const node of nodes) await node.close();
+    for (const [status, request] of [
+      [404, { target: "/metrics" }],
+      [413, { body: Buffer.alloc((program.program === "nginx" ? 4 : 1) * 1024 * 1024 + 1) }],
+      [502, {}],
+      [502, { method: "GET" }],
+    ] as const) {
+      const response = await send({ ...put, ...request });
+      expect(response).toMatchObject({
+        status,
+        headers: {
+          "access-control-allow-origin": origin,
+          "access-control-allow-credentials": "true",
+          "access-control-expose-headers": expect.stringContaining("KV-Write-Id"),
+          vary: "Origin",
+        },
+      });
+      expect(response.headers["x-own"]).toBeUndefined();
+    }
   });
 });
