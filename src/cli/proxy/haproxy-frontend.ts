@@ -13,7 +13,6 @@ frontend public from front
     # Buffers the complete request, so that it can be retried. A slow client gets as much time as a node allows.
     http-request wait-for-body time 60s
 
-    acl read method GET HEAD
     acl write method ${WRITE_METHODS.join(" ")}
     acl post method POST
     acl batch path /v1/batch
@@ -97,8 +96,7 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
     # lead nowhere else. "explain", however it is escaped, is for operators, who query a node directly.
     http-request deny deny_status 404 unless batch || transaction || reading_post || { path_beg /v1/kv/ /v1/kv64/ /v1/changes/ /v1/errors/ }
     http-request deny deny_status 404 if { url -m reg -i ^[^?]*\?(.*&)?(e|%65)(x|%78)(p|%70)(l|%6c)(a|%61)(i|%69)(n|%6e)(=|&|$) }
-    http-request deny deny_status 400 unless { req.hdr(Host) -m found }
-    http-request deny deny_status 400 if read { req.hdr(Transfer-Encoding) -m found }
+    http-request deny deny_status 400 unless { req.hdr(Host) -m found } || HTTP_1.0
     http-request deny deny_status 413 if large !batch !transaction || { req.body_size gt 4194304 }
 
     # The long timeout applies to a "timeout" above 2,400 ms (the TypeScript client's default), and to one that is not

@@ -19,16 +19,16 @@ export function nginxLocations(settings: ProxySettings): string {
             if ($request_uri !~ "^/v1/((kv|kv64|changes|errors)/|(batch|transaction(/read)?)(\?|$))") { return 404; }
             # ?explain, however it is escaped, is for operators, who query a node directly.
             if ($args ~* "(^|&)(e|%65)(x|%78)(p|%70)(l|%6c)(a|%61)(i|%69)(n|%6e)(=|&|$)") { return 404; }
-            if ($kv_handler = malformed) { return 400; }
             return 418;
         }
 
         # An attempt cannot tell nginx's 400, 413 or 500 from a node's, so a body that can cause one is read here first.
-        # "mirror" reads it as a side effect. "empty_gif" then rejects the method, which leads on to the attempt.
+        # "mirror" reads it as a side effect. nginx then finds no file to serve, which leads on to the attempt.
         location @body {
             mirror /healthz;
-            empty_gif;
-            error_page 405 = @$kv_handler;
+            root /dev/null;
+            log_not_found off;
+            error_page 404 405 = @$kv_handler;
             error_page 400 413 /problem;
             error_page 500 =502 /problem;
         }
@@ -37,7 +37,6 @@ export function nginxLocations(settings: ProxySettings): string {
         location /v1/mirrors {
             set $kv_attempt $kv_attempt_first;
             if ($kv_replication = "") { return 404; }
-            if ($kv_handler = malformed) { return 400; }
             return 418;
         }
 

@@ -80,18 +80,22 @@ const REQUEST_MAPS = String.raw`    # ---- request classification --------------
         "~^0*(1?[0-9]{1,3}|2[0-3][0-9]{2}|2400)$" "";
         default _long;
     }
-    map "$kv_op$kv_patience|$http_transfer_encoding|$http_quorate_read_only|$kv_write_id" $kv_handler {
-        "~*^read\w*\|chunked" malformed;
+    map "$kv_op$kv_patience|$http_quorate_read_only|$kv_write_id" $kv_handler {
         "~^batch.*\|$" once;
         "~^\w+_long\|" long;
         "~^(atomic_)?read" read;
-        "~^batch\|\w*\|1\|" read; # the reads that the TypeScript client coalesces
+        "~^batch\|1\|" read; # the reads that the TypeScript client coalesces
         default write;
     }
     # Chunks can be malformed or too many, and a large body needs a temporary file.
-    map "$kv_method $http_transfer_encoding$content_length" $kv_entry {
-        "~*^(${WRITE_METHODS.join("|")}) (chunked|\d{6})" body;
+    map $http_transfer_encoding$content_length $kv_entry {
+        "~*^(chunked|\d{6})" body;
         default $kv_handler;
+    }
+    # HTTP/1.0 needs no Host header, but the request to the node does.
+    map $host $kv_host {
+        "" localhost;
+        default $host;
     }
 
     # ---- ids and attempts ----------------------------------------------------------------------------

@@ -125,7 +125,7 @@ const TRANSPORT = `    # ---- limits -------------------------------------------
     # without marking it as another attempt.
     proxy_next_upstream off;
 
-    proxy_set_header Host $host;
+    proxy_set_header Host $kv_host;
     proxy_set_header Connection "";
     # With this, a node checks a browser's host name (DNS rebinding), and takes no user from the proxy's certificate.
     proxy_set_header Quorate-Proxy "$scheme $http_connection";

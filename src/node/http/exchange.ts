@@ -15,7 +15,7 @@ import { PROBLEM_TYPE, problemBody, problemHeaders } from "./response/problem.ts
 import { Timing, traceparentOf } from "./request/trace.ts";
 import { ResponseStream } from "./response/response-stream.ts";
 import { closeLingering } from "./lingering-close.ts";
-import type { RequestHead } from "./request/request-head.ts";
+import { expectsContinue, type RequestHead } from "./request/request-head.ts";
 import { BufferedRequest } from "./direct/buffered-request.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { RequestArrival } from "./request/relayed-client.ts";
@@ -230,12 +230,9 @@ export class Exchange {
 
   // The request body.
 
-  /**
-   * Sends `100 Continue` if the client is waiting for it. An HTTP/1.0 client would mistake it for the final response.
-   */
+  /** Sends `100 Continue` if the client is waiting for it. */
   sendContinue(): void {
-    const { headers, httpVersion } = this.request;
-    if (headers.expect !== undefined && httpVersion !== "1.0") this.serverResponse.writeContinue();
+    if (expectsContinue(this.request)) this.serverResponse.writeContinue();
   }
 
   /** @param length 0 if unknown. @returns undefined unless exactly the whole body is buffered; read the stream then */

@@ -28,7 +28,14 @@ import { OriginGuard } from "./access/origin-guard.ts";
 import { requestIdOf } from "./request/parameters.ts";
 import type { Route, RouteModules } from "./routes/route.ts";
 import { routeOf, ROUTES } from "./routes/routes.ts";
-import { checkBody, checkHost, hasBody } from "./request/request-head.ts";
+import {
+  checkBody,
+  checkHost,
+  hasBody,
+  mayHaveUnwantedBody,
+  unwantedBody,
+} from "./request/request-head.ts";
+import { readBody } from "./request-body.ts";
 import { originForm } from "./request/target.ts";
 import { ParseErrors } from "./parse-errors.ts";
 import { UserRates } from "./access/user-rates.ts";
@@ -318,11 +325,17 @@ export class HttpApi {
       this.#requireWritableSite(exchange, String(mirrorHeader));
 
     // 4. The route parses the rest, runs the operation and responds.
+    if (!mayHaveUnwantedBody(request)) return this.#runRoute(exchange, route);
+    const limits = { bytesMax: 0, tooLarge: () => unwantedBody(request) };
+    return readBody(exchange, limits).then(() => this.#runRoute(exchange, route));
+  }
+
+  #runRoute(exchange: Exchange, route: Route): Promise<void> | void {
     const isUndecided =
       route.isOpen !== true &&
       exchange.access.user === ANYBODY &&
       this.#modules.view.state === "starting";
-    if (isUndecided && mayAwaitConfig(route, request, this.#modules.view))
+    if (isUndecided && mayAwaitConfig(route, exchange.request, this.#modules.view))
       return this.#handleOnceStarted(exchange, route);
     return route.handle(exchange, this.#modules);
   }

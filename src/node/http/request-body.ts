@@ -88,10 +88,6 @@ function collect(exchange: Exchange, limits: BodyLimits): Promise<Uint8Array> {
     request.on("end", () => {
       // An idle connection retains its latest request, and these listeners would retain two copies of the value.
       for (const event of ["data", "end", "error"]) request.removeAllListeners(event);
-      if (request.rawTrailers.length > 0) {
-        reject(new KvError("request-invalid", "trailer fields after the body are not supported"));
-        return;
-      }
       const [only = EMPTY_BYTES] = chunks;
       resolve(chunks.length < 2 ? only : concatBytes(chunks));
     });

@@ -34,23 +34,29 @@ export function hasBody({ method, headers }: RequestHead): boolean {
  * differently. Work then starts only on a complete request.
  * @throws KvError `request-invalid`
  */
-export function checkBody({ method, headers }: RequestHead): void {
-  const { expect, "transfer-encoding": coding } = headers;
-  if (!takesBody(method) && isSentWithBody(headers)) {
-    throw new KvError("request-invalid", `a ${method} request must not have a body`);
-  }
+export function checkBody(request: RequestHead): void {
+  const { "content-length": length = "0", "transfer-encoding": coding } = request.headers;
+  if (!takesBody(request.method) && Number(length) !== 0) throw unwantedBody(request);
   if (coding !== undefined && coding.toLowerCase() !== "chunked") {
     throw new KvError(
       "request-invalid",
       `the Transfer-Encoding header must be 'chunked', not ${excerpt(coding)}`,
     );
   }
-  if (expect !== undefined && expect.toLowerCase() !== "100-continue") {
-    throw new KvError(
-      "request-invalid",
-      `the Expect header must be '100-continue', not ${excerpt(expect)}`,
-    );
-  }
+}
+
+/** Some clients send an empty chunked body with any method, so only reading it shows whether the request is valid. */
+export function mayHaveUnwantedBody({ method, headers }: RequestHead): boolean {
+  return headers["transfer-encoding"] !== undefined && !takesBody(method);
+}
+
+export function unwantedBody({ method }: RequestHead): KvError {
+  return new KvError("request-invalid", `a ${method} request must not have a body`);
+}
+
+/** Other expectations are ignored, as nginx ignores them. An HTTP/1.0 client would take `100 Continue` as final. */
+export function expectsContinue({ headers, httpVersion }: RequestHead): boolean {
+  return headers.expect?.toLowerCase() === "100-continue" && httpVersion !== "1.0";
 }
 
 function takesBody(method: string | undefined): boolean {

@@ -587,7 +587,7 @@ describe("a request that a proxy could parse differently", () => {
     ],
     [
       "a GET with a chunked body",
-      `GET /livez HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n`,
+      `GET /livez HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n`,
     ],
     ["two lengths", `${PUT}Content-Length: 1\r\nContent-Length: 2\r\n\r\nvv`],
     [
@@ -598,8 +598,6 @@ describe("a request that a proxy could parse differently", () => {
       "an unsupported transfer coding",
       `${PUT}Transfer-Encoding: gzip, chunked\r\n\r\n1\r\nv\r\n0\r\n\r\n`,
     ],
-    ["trailers", `${PUT}Transfer-Encoding: chunked\r\n\r\n1\r\nv\r\n0\r\nKV-Write-Id: x\r\n\r\n`],
-    ["an unknown Expect value", `${PUT}Content-Length: 1\r\nExpect: tea\r\n\r\nv`],
     ["CONNECT", `CONNECT n1:80 HTTP/1.1\r\n${HOST}\r\n`],
   ])("is rejected and writes nothing: %s", async (_, bytes) => {
     const close = bytes.replace("\r\n", "\r\nConnection: close\r\n");
