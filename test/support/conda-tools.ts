@@ -4,8 +4,9 @@ import { delimiter, join } from "node:path";
 import process from "node:process";
 import { PROJECT } from "./project.ts";
 
-/** Programs that Debian does not package, with their versions on conda-forge. */
+/** Programs that Debian lacks or has only in old releases, with their versions on conda-forge. */
 const VERSIONS = {
+  ccache: "4.14",
   "docker-compose": "5.5.1",
   etcd: "3.4.16",
   "go-nocgo": "1.26.3",
@@ -14,6 +15,7 @@ const VERSIONS = {
   "kubernetes-client": "1.34.3",
   "kubernetes-helm": "4.2.0",
   "kubernetes-server": "1.34.3",
+  opentofu: "1.11.5",
   python: "3.13.16",
   "redis-server": "8.8.0",
 } as const;
