@@ -68,6 +68,7 @@ export class Operations {
   readonly #source: "builder" | "function";
   #count = 0;
   #isClosed = false;
+  #takesWrites = true;
 
   constructor(source: "builder" | "function") {
     this.#source = source;
@@ -88,6 +89,15 @@ export class Operations {
     this.#isClosed = true;
   }
 
+  /** Reads may go on, but the next write closes the transaction. */
+  closeWrites(): void {
+    this.#takesWrites = false;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   /** A write that came too late would be lost silently. */
   checkOpen(): void {
     if (this.#isClosed)
@@ -103,6 +113,7 @@ export class Operations {
   }
 
   write(op: Write["op"], key: Key, options: OperationOptions, value?: unknown): void {
+    if (!this.#takesWrites) this.close();
     this.checkOpen();
     const { bucket, ifMatch, ifAbsent } = options;
     const etags = [ifMatch, ifAbsent === true ? null : undefined].filter((e) => e !== undefined);

@@ -28,8 +28,8 @@ import { Transaction } from "./transaction.ts";
 
 const CONTENDED_KEYS_MAX = 1_000;
 const OUT_OF_TIME = "the function took up the whole timeout; nothing was written";
-const READ_PENDING =
-  "the function of transact returned while a tx.get() was pending; nothing was written. Await every read: replace forEach(async …) with for…of or Promise.all";
+const LATE_WRITE =
+  "the function of transact returned while a tx.get() was pending, and wrote afterwards; nothing was written. Await every read that a write depends on: replace forEach(async …) with for…of or Promise.all";
 
 /** A key of the call's bucket, or of another one. */
 export type KeyInBucket = Key | { readonly bucket?: string | undefined; readonly key: Key };
@@ -189,8 +189,7 @@ export class Transactions {
       commit(all, { ...limits, writeId: mintWriteId() }, runner).finally(() => (last.keys = all));
     const running = (async () => {
       const result = await work(new Transaction(operations, UNSCOPED, reads));
-      // The commit would lack the writes that depend on that read.
-      if (await reads.hasPending()) throw new TypeError(READ_PENDING);
+      await awaitPendingReads(reads, operations);
       return result;
     })();
     const ended = await this.#settled(running, reads, { leftMs, ...limits }).finally(() =>
@@ -235,6 +234,20 @@ export class Transactions {
     checkOptions(options);
     return { timeoutMs: options.timeoutMs ?? this.#limits.timeoutMs, signal: options.signal };
   }
+}
+
+/**
+ * Only its response shows whether a write depends on a read that the function has left pending.
+ * @throws if the commit would, or might, lack such a write
+ */
+async function awaitPendingReads(reads: ReadSet, operations: Operations): Promise<void> {
+  const earlier = reads.failure;
+  while (await reads.hasPending()) {
+    operations.closeWrites();
+    await reads.settled();
+  }
+  if (reads.failure !== earlier) throw reads.failure?.error;
+  if (operations.isClosed) throw new TypeError(LATE_WRITE);
 }
 
 /** The keys of the latest request of a `transact`, to which the `index` of its error refers. */

@@ -249,7 +249,32 @@ test("transact ends a function that hangs, and rejects conditions and late write
   expect(node.requests).toEqual([]);
 });
 
-test("transact writes nothing if its function returns while a read is pending", async () => {
+test("transact commits if no write follows the reads that its function leaves pending", async () => {
+  const { kv, texts } = await open();
+  let unused: Promise<unknown> | undefined;
+  await kv.transact((tx) => {
+    unused = tx.get("coupon").then(() => tx.get("terms"));
+    tx.put("order", "1");
+  });
+  expect([await unused, await texts("order")]).toMatchObject([{ kind: "absent" }, ["1"]]);
+});
+
+test("transact writes nothing if a pending read fails, or a write follows a chain of them", async () => {
+  const { kv, texts } = await open();
+  const slip = (bucket: string) =>
+    kv.transact((tx) => {
+      tx.put("order", "1");
+      tx.get("cart")
+        .then(() => tx.get("stock", { bucket }))
+        .then(() => tx.put("stock", "4"))
+        .catch(String);
+    });
+  await expect(slip("default")).rejects.toThrow("wrote afterwards");
+  await expect(slip("missing")).rejects.toMatchObject({ code: "bucket-not-found" });
+  expect(await texts("order", "stock")).toEqual([undefined, undefined]);
+});
+
+test("transact writes nothing if its function writes after it has returned", async () => {
   const { kv, texts } = await open();
   let late: Promise<unknown> | undefined;
   const slip = kv.transact((tx) => {
