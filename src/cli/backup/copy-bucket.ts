@@ -35,6 +35,8 @@ export interface CopyModules {
   readonly writer: Pick<BackupWriter, "begin" | "add" | "checkpoint" | "forget">;
   readonly time: Pick<NodeTime, "before">;
   readonly findDeleted?: FindDeleted | undefined;
+  readonly includeLeases?: boolean | undefined;
+  readonly onLeaseOmitted?: () => void;
   readonly signal: AbortSignal;
   readonly onRow: () => void;
 }
@@ -116,7 +118,7 @@ export class BucketCopier {
 
   async append({ changes, cursor }: ChangesPage<ChangedValue>): Promise<void> {
     await this.#modules.writer.begin({ bucket: this.#bucket.name, isNews: true });
-    for (const change of changes) await this.#add(change.key, contentsOf(change));
+    for (const change of changes) await this.#add(change.key, this.#contentsOf(change));
     this.#cursor = cursor;
   }
 
@@ -144,7 +146,7 @@ export class BucketCopier {
     await this.#modules.writer.begin({ bucket, isNews: true });
     const rows = ordered(keys, CONCURRENT_READS, async (text) => {
       const key = Buffer.from(text, "base64url");
-      return { key, contents: contentsOf(await read(bucket, key)) };
+      return { key, contents: this.#contentsOf(await read(bucket, key)) };
     });
     for await (const { key, contents } of rows) await this.#add(key, contents);
   }
@@ -173,8 +175,8 @@ export class BucketCopier {
     for await (const { entries } of readAhead(client.list(options))) {
       for (const entry of entries) {
         if (findDeleted !== undefined) listed.set(base64url(keyBytes(entry.key)), 0);
-        if (entry.kind !== "value" || !isLeftOutOfCopies(entry))
-          await this.#add(entry.key, contentsOf(entry));
+        const contents = this.#contentsOf(entry);
+        if (contents[0] !== DELETED) await this.#add(entry.key, contents);
       }
     }
     for await (const key of findDeleted?.(this.#bucket, listed) ?? []) {
@@ -215,6 +217,15 @@ export class BucketCopier {
     }
   }
 
+  #contentsOf(stored: KeyValue | ChangedValue | ReadResult): readonly Content[] {
+    if (stored.kind === "absent") return [DELETED];
+    if (stored.kind === "siblings") return stored.siblings.toReversed();
+    if (this.#modules.includeLeases === true || !isLeftOutOfCopies(stored)) return [stored];
+    this.#modules.onLeaseOmitted?.();
+    // A lock is not backed up, but it may have replaced a value that was.
+    return [DELETED];
+  }
+
   #limits() {
     return { timeoutMs: ROW_TIMEOUT_MS, signal: this.#modules.signal };
   }
@@ -240,15 +251,3 @@ async function* readAhead<Page>(pages: AsyncIterator<Page>): AsyncGenerator<Page
 }
 
 const DELETED: Content = { value: null, contentType: undefined, contentEncoding: undefined };
-
-function contentsOf(stored: KeyValue | ChangedValue | ReadResult): readonly Content[] {
-  switch (stored.kind) {
-    case "absent":
-      return [DELETED];
-    case "siblings":
-      return stored.siblings.toReversed();
-    case "value":
-      // A lock is not backed up, but it may have replaced a value that was.
-      return [isLeftOutOfCopies(stored) ? DELETED : stored];
-  }
-}

@@ -10,7 +10,7 @@ import type { Sink } from "../rows/sink.ts";
 import { BackupWriter } from "./backup-writer.ts";
 import type { Chain } from "./chain.ts";
 import { checkBuckets, copyConsistently, type ConsistentModules } from "./consistent.ts";
-import { BucketCopier, type Copied, type ReadKey } from "./copy-bucket.ts";
+import { BucketCopier, type Copied, type CopyModules, type ReadKey } from "./copy-bucket.ts";
 import {
   COMPLETE_FORMAT,
   FORMAT,
@@ -28,7 +28,7 @@ import { completeTransactions, type TransactionModules } from "./transactions/co
 import { KeyTracker, type TrackedKeys } from "./transactions/key-tracker.ts";
 import type { FindDeleted } from "./unidentified-keys.ts";
 
-export interface CreateModules {
+export interface CreateModules extends Pick<CopyModules, "includeLeases" | "onLeaseOmitted"> {
   readonly client: Pick<KvClient, "admin" | "list" | "changesPage">;
   readonly sink: Pick<Sink, "append">;
   readonly time: Pick<NodeTime, "before" | "after">;

@@ -25,6 +25,7 @@ import type { Concurrency } from "../rows/concurrency.ts";
 
 interface ExportFlags extends KeyFlags, Choice {
   readonly keys: string;
+  readonly includeLeases?: boolean;
   readonly r?: QuorumChoice;
   readonly concurrency: Concurrency;
 }
@@ -35,7 +36,8 @@ export function addExport(program: KvCommand, shell: Shell): void {
     .argument("<FILE>", "JSON Lines file to write, - for stdout")
     .summary("write the values of listed keys to a file")
     .description(DESCRIPTION)
-    .requiredOption("--keys <FILE>", "file of the keys to export, - for stdin");
+    .requiredOption("--keys <FILE>", "file of the keys to export, - for stdin")
+    .option("--include-leases", "also export held locks and other leases");
   addReadQuorum(addBucketOptions(addReadingOptions(command)))
     .addOption(concurrencyOption("keys read"))
     .examples(
@@ -61,7 +63,7 @@ async function exportTo(
   { output, shell }: { readonly output: Output; readonly shell: Shell },
 ): Promise<number> {
   const flags = command.optsWithGlobals<ExportFlags>();
-  const { r, concurrency, quiet } = flags;
+  const { r, concurrency, includeLeases, quiet } = flags;
   const { signal } = shell;
   const buckets = new RowBuckets({ bucket: flags.bucket, isTyped: isBucketTyped(command) });
   const choice = choiceOf(flags);
@@ -80,6 +82,7 @@ async function exportTo(
   try {
     const tally = await exportRows(entries, client, {
       buckets,
+      includeLeases,
       r,
       timeoutMs: bulkTimeout(command, ROW_TIMEOUT_MS),
       concurrency,
@@ -97,7 +100,9 @@ async function exportTo(
     progress.close();
     await errors.end();
     if (tally.leases > 0)
-      await output.warn(`held locks and other leases are not exported: ${tally.leases}`);
+      await output.warn(
+        `held locks and other leases are not exported: ${tally.leases}; --include-leases exports them`,
+      );
     if (failed > 0) await output.warn(`${unread(tally)}${leftBehind(file, sink, tally)}`);
     if (output.forPrograms && file !== "-") await output.json(tallyJson(tally));
     else await output.note(summaryOf(tally, progress.rowsPerSecond()));

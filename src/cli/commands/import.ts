@@ -31,6 +31,7 @@ const SHOWN_MAX = 3;
 interface ImportFlags extends WriteFlags, Choice {
   readonly concurrency: Concurrency;
   readonly dryRun?: boolean;
+  readonly includeLeases?: boolean;
 }
 
 export function addImport(program: KvCommand, shell: Shell): void {
@@ -44,6 +45,7 @@ export function addImport(program: KvCommand, shell: Shell): void {
     "column, or field of JSON objects, that is the value (default: value; with --key-column, the whole row)",
   );
   addWriteOptions(addBucketOptions(command))
+    .option("--include-leases", "also overwrite held locks and other leases")
     .addOption(concurrencyOption("rows written"))
     .examples(
       "kv import cities.jsonl",
@@ -92,12 +94,12 @@ async function importFrom(
   const progress = await Progress.open({ bytes: rows.bytes, verb: "import", quiet }, shell);
   bar = progress;
   const errors = new RowErrors(output, progress);
-  const { w, durability } = flags;
+  const { w, durability, includeLeases } = flags;
   const timeoutMs = bulkTimeout(command, ROW_TIMEOUT_MS);
   const writer =
     client === undefined
       ? new DryWriter(note)
-      : new RowWriter(client, { w, durability, timeoutMs });
+      : new RowWriter(client, { w, durability, includeLeases, timeoutMs });
   const slashes = new LeadingSlashWarning();
   const write = (row: BucketRow): Promise<RowResult> => {
     slashes.add(row.bucket, row.key);

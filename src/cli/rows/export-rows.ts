@@ -11,6 +11,7 @@ import type { Concurrency } from "./concurrency.ts";
 
 export interface ExportOptions extends Pick<RowGetOptions, "r" | "timeoutMs"> {
   readonly buckets: RowBuckets;
+  readonly includeLeases?: boolean | undefined;
   readonly concurrency: Concurrency;
   readonly signal: AbortSignal;
   readonly onRow: (row: Row) => Promise<void>;
@@ -77,14 +78,15 @@ export async function exportRows(
 async function prefetch(
   entry: Entry,
   client: RowClient,
-  { buckets, r, timeoutMs }: ExportOptions,
+  { buckets, includeLeases, r, timeoutMs }: ExportOptions,
 ): Promise<() => Promise<Read>> {
   try {
     const { key, bucket: own } = parseKeyRow(entry.fields());
     const bucket = buckets.of(own);
     const get = await client.prefetch(key, { bucket, r, timeoutMs });
     const readOf = (reading: ReadResult): Read => {
-      if (reading.kind === "value" && isLeftOutOfCopies(reading)) return { entry, row: "lease" };
+      if (!includeLeases && reading.kind === "value" && isLeftOutOfCopies(reading))
+        return { entry, row: "lease" };
       const contents = contentsOf(reading).toReversed();
       return { entry, row: contents.length === 0 ? undefined : { bucket, key, contents } };
     };

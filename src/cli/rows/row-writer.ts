@@ -8,6 +8,8 @@ import { LeaseGuard } from "../../client/prefix/spare-leases.ts";
 export interface RowWriteOptions extends Pick<PutOptions, "w" | "durability"> {
   /** For all requests of a row together. */
   readonly timeoutMs: number;
+  /** Also overwrites held leases. */
+  readonly includeLeases?: boolean | undefined;
   /** Default: a random UUID. */
   readonly newWriteId?: () => string;
 }
@@ -95,17 +97,17 @@ export class RowWriter {
     { value, contentType, contentEncoding, expiresAt, ttlSeconds }: Content,
     sent: Guard & Pick<RowPutOptions, "timeoutMs">,
   ): Promise<WriteResult> {
-    const { w, durability, newWriteId } = this.#options;
+    const { w, durability, includeLeases, newWriteId } = this.#options;
     const writeId = newWriteId?.();
     const ttl = expiresAt === undefined ? ttlSeconds : this.#secondsUntil(expiresAt);
     const content = { contentType, contentEncoding, ttlSeconds: ttl };
     const options = { bucket, w, durability, writeId, ...content, ...sent };
     const put = (guard = {}): Promise<WriteResult> =>
       this.#client.put(key, value, { ...options, ...guard });
-    if (sent.ifAbsent === true || sent.context !== undefined) return put();
+    if (includeLeases === true || sent.ifAbsent === true || sent.context !== undefined) return put();
     const written = await this.#leases.write(bucket, put);
     if (written !== undefined) return written;
-    throw new KvError("condition-unmet", "the key is a held lock, which is not overwritten");
+    throw new KvError("condition-unmet", "the key is a held lock, which is not overwritten without --include-leases");
   }
 
   /**

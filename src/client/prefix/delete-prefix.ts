@@ -57,6 +57,8 @@ export interface DeletePrefixOptions extends CallOptions, Pick<DeleteOptions, "w
   readonly all?: boolean | undefined;
   /** Deletes nothing, and counts the keys as if it had. */
   readonly dryRun?: boolean | undefined;
+  /** Also deletes the keys that `put` stored with `lease` or `wait`. Locks, leaderships and registrations still stay. */
+  readonly includeLeases?: boolean | undefined;
   /** The replicas to list from. Default: max(R, N − W + 1), which finds every acknowledged write. */
   readonly r?: QuorumChoice | undefined;
   /** Receives the totals after each page of keys. If the call rejects, the last totals are final. */
@@ -95,7 +97,12 @@ interface DeletePrefixModules extends ScanModules, Pick<ClientModules, "now"> {
   readonly batches?: BatchModules | undefined;
 }
 
-const OWN_OPTIONS = { all: "boolean", dryRun: "boolean", onProgress: "function" } as const;
+const OWN_OPTIONS = {
+  all: "boolean",
+  dryRun: "boolean",
+  includeLeases: "boolean",
+  onProgress: "function",
+} as const;
 const SHARED_OPTIONS = ["bucket", "start", "end", "r", "w", "durability", "timeoutMs", "signal"];
 
 /**
@@ -111,8 +118,8 @@ export async function deletePrefix(
 ): Promise<DeletePrefixResult> {
   checkNames(options, [...SHARED_OPTIONS, ...Object.keys(OWN_OPTIONS)]);
   checkOptions(options, [], Object.keys(OWN_OPTIONS));
-  const { all, dryRun, onProgress } = options;
-  const copy = { ...copyOfOptions(options), all, dryRun, onProgress };
+  const { all, dryRun, includeLeases, onProgress } = options;
+  const copy = { ...copyOfOptions(options), all, dryRun, includeLeases, onProgress };
   checkSelection(prefix, copy);
   const deletion = new Deletion(copy, modules);
   return deletion.run(new Lister(copyOfKey(prefix), copy, modules));
@@ -166,8 +173,8 @@ interface Target {
   readonly context: string | undefined;
   /** The size of the value, if the bucket may be `strong`; otherwise 0. */
   readonly bytes: number;
-  /** The key may become a lease before its delete arrives. */
-  readonly isStrong?: boolean;
+  /** Set if the key must stay should it become a lease before its delete arrives. */
+  readonly unlessLease?: boolean;
   /** The id of an earlier attempt that may have been applied. */
   readonly writeId?: string | undefined;
 }
@@ -234,20 +241,22 @@ class Lister {
     const [first] = page.entries ?? [];
     if (first !== undefined) this.#needsValues = first.context !== undefined;
     // Only a strong bucket is listed without R.
-    const targets = targetsOf(page, { isStrong: quorum === undefined });
+    const targets = targetsOf(page, { ...this.#options, isStrong: quorum === undefined });
     return { targets, leases: page.keys.length - targets.length, cursor: page.cursor };
   }
 }
 
 function targetsOf(
   { keys, entries, metadata }: Page,
-  { isStrong }: { readonly isStrong: boolean },
+  { isStrong, includeLeases = false }: DeletePrefixOptions & { readonly isStrong: boolean },
 ): readonly Target[] {
   return keys.flatMap((key, at) => {
     const entry = entries?.[at];
     const listed = (entry?.kind === "value" ? entry : metadata?.[at]) ?? {};
-    if (isStrong && showsLease(listed)) return [];
-    return { key, isStrong, context: entry?.context, bytes: metadata?.[at]?.size ?? 0 };
+    // Without the node's flag, only the label of the client's locks counts.
+    if (isStrong && showsLease(includeLeases ? { ...listed, lease: undefined } : listed)) return [];
+    const unlessLease = isStrong && !includeLeases;
+    return { key, unlessLease, context: entry?.context, bytes: metadata?.[at]?.size ?? 0 };
   });
 }
 
@@ -376,7 +385,7 @@ class Deletion {
     await Promise.all(running);
   }
 
-  async #deleteKey({ key, context, isStrong, writeId: earlier }: Target): Promise<void> {
+  async #deleteKey({ key, context, unlessLease, writeId: earlier }: Target): Promise<void> {
     const { bucket, w, durability, timeoutMs, signal } = this.#options;
     const { client, inOrder } = this.#modules;
     const send = (previous: KvError | undefined): Promise<unknown> => {
@@ -384,7 +393,10 @@ class Deletion {
       const writeId = earlier ?? (isInDoubt ? previous.data.writeId : undefined);
       const isRetry = isInDoubt || earlier !== undefined;
       const options = { bucket, w, durability, context, writeId, isRetry, timeoutMs, signal };
-      return client.delete(key, isStrong === true ? { ...options, [UNLESS_LEASE]: true } : options);
+      return client.delete(
+        key,
+        unlessLease === true ? { ...options, [UNLESS_LEASE]: true } : options,
+      );
     };
     const remove = (): Promise<unknown> =>
       this.#spaceWait.run((refused) =>

@@ -4,8 +4,8 @@ import { UNLESS_LEASE, type DeleteOptions } from "../calls/call-options.ts";
 import type { Found } from "../responses/reading.ts";
 import { isKvError } from "./scan.ts";
 
-// No bulk operation deletes, overwrites or copies a lease. Its holder would go on beside the next one, and a copy would
-// be a lock without a holder.
+// By default, no bulk operation deletes, overwrites or copies a lease. Its holder would go on beside the next one, and a
+// copy would be a lock without a holder.
 
 /** For a value of a `strong` bucket. Nodes before 0.9.0 and their backups show only the label. */
 export function showsLease(

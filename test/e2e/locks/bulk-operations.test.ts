@@ -1,4 +1,4 @@
-// No bulk operation deletes or overwrites a held lock, however it was taken.
+// By default, no bulk operation deletes or overwrites a held lock, however it was taken.
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -130,4 +130,41 @@ test("a restore does not replace a lock, and a backup does not bring one back", 
   expect(await valuesOf(bucket)).toEqual(["old", undefined]);
   // A long lease without the label may be data.
   expect((await client.get("mail", { bucket })).text()).toBe("data");
+});
+
+test("each command names --include-leases, with which a reservation is an ordinary key", async () => {
+  const bucket = await filled("seats");
+  const rows = join(directory, "seats.jsonl");
+  await writeFile(rows, '{"key":"job","value":"new"}\n');
+  const reserve = async (): Promise<unknown> => {
+    await client.delete("job", { bucket });
+    return client.put("job", "ada", { bucket, ifAbsent: true, lease: true, ttlSeconds: 60 });
+  };
+  /** @param argsOf gets the name of a new file */
+  const twice = async (argsOf: (file: string) => string[]): Promise<string> => {
+    await reserve();
+    expect((await run(...argsOf(`${rows}.without`))).stderr).toContain("--include-leases");
+    const { exitCode, stdout, stderr } = await run(...argsOf(`${rows}.with`), "--include-leases");
+    expect([exitCode, stderr.includes("--include-leases")]).toEqual([0, false]);
+    return stdout.toString();
+  };
+  expect(await twice(() => ["export", "-", "--keys", rows, "-b", bucket])).toContain("ada");
+  await twice(() => ["import", rows, "-b", bucket]);
+  expect(await valuesOf(bucket)).toEqual(["old", "new"]);
+  await twice((file) => ["backup", "create", file]);
+  const restore = ["backup", "restore", `${rows}.with`, "--only", bucket, "--existing", "replace"];
+  expect(await twice(() => restore)).toContain("restored 2, kept 0");
+  await twice(() => ["del", "--all", "--yes", "-b", bucket]);
+  expect(await valuesOf(bucket)).toEqual([undefined, undefined]);
+});
+
+test("with --include-leases, del still keeps the client's locks, and a restore brings them back", async () => {
+  const bucket = await filled("included");
+  const file = join(directory, "included.kvb");
+  await lockJob(bucket, LABEL);
+  await run("backup", "create", file, "--include-leases");
+  await run("del", "--all", "--yes", "-b", bucket, "--include-leases");
+  expect(await valuesOf(bucket)).toEqual([undefined, "holder"]);
+  await run("backup", "restore", file, "--only", bucket, "--as", "copy", "--include-leases");
+  expect(await valuesOf("copy")).toEqual(["old", "holder"]);
 });

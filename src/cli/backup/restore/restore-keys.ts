@@ -19,6 +19,7 @@ import type { Concurrency } from "../../rows/concurrency.ts";
 
 export interface KeysFlags extends GlobalFlags {
   readonly existing?: Existing;
+  readonly includeLeases?: boolean;
   readonly applyDeletes?: boolean;
   readonly ignoreIdentity?: boolean;
   readonly as?: string;
@@ -49,11 +50,11 @@ export async function restoreKeys(job: Job, modules: Modules): Promise<number> {
   const { lww, output, shell } = modules;
   const { signal } = shell;
   // Defaults to keep: a bucket that was just empty may have writers too, and the user did not ask to overwrite them.
-  const { existing = "keep", concurrency, from, as } = flags;
+  const { existing = "keep", includeLeases, concurrency, from, as } = flags;
   await using client = await RowClient.open(flags, { concurrency, signal });
   const quiet = flags.quiet === true;
   const progress = await Progress.open({ bytes: rows.bytes, verb: "restore", quiet }, shell);
-  const options = { existing, concurrency, from, as, plans };
+  const options = { existing, includeLeases, concurrency, from, as, plans };
   const written = await restoreRows(rows, options, { client, lww, output, progress, signal });
   const { tally, kept, next } = written;
   const rowsPerSecond = progress.rowsPerSecond();

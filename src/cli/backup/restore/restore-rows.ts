@@ -9,11 +9,10 @@ import type { BucketRow, RowResult } from "../../rows/row-writer.ts";
 import type { BackupEntry, LatestRows } from "../latest-rows.ts";
 import type { LwwGuard } from "./lww-guard.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
-import { RestoreWriter, type Existing } from "./restore-writer.ts";
+import { RestoreWriter, type RestoreChoices } from "./restore-writer.ts";
 import type { Concurrency } from "../../rows/concurrency.ts";
 
-interface RestoreOptions {
-  readonly existing: Existing;
+interface RestoreOptions extends RestoreChoices {
   readonly concurrency: Concurrency;
   /** The first part to be restored. */
   readonly from: number;
@@ -43,11 +42,11 @@ interface RestoreModules {
 /** Writes the rows as an import does, and tracks where to resume. */
 export async function restoreRows(
   rows: LatestRows,
-  { existing, concurrency, from, as, plans }: RestoreOptions,
+  { concurrency, from, as, plans, ...choices }: RestoreOptions,
   { client, lww, output, progress, signal }: RestoreModules,
 ): Promise<Restored> {
   const writers = new Map(
-    plans.map((plan) => [plan.name, new RestoreWriter(client, plan, existing, lww)]),
+    plans.map((plan) => [plan.name, new RestoreWriter(client, plan, choices, lww)]),
   );
   const write = (row: BucketRow): Promise<RowResult> => {
     const writer = writers.get(row.bucket);
@@ -80,6 +79,8 @@ export async function restoreRows(
   progress.close();
   await errors.end();
   const kept = [...writers.values()].reduce((sum, writer) => sum + writer.kept, 0);
+  if ([...writers.values()].some(({ leases }) => leases > 0))
+    await output.note("locks are neither restored nor overwritten without --include-leases");
   return { tally, kept, next: resumePoint.next, skippedDeletes };
 }
 

@@ -11,36 +11,49 @@ import { showsLease } from "../../../client/prefix/spare-leases.ts";
 /** What to do with a key that already has a value. */
 export type Existing = "replace" | "keep";
 
+export interface RestoreChoices {
+  readonly existing: Existing;
+  readonly includeLeases?: boolean | undefined;
+}
+
 /** Writes the rows of a backup into one bucket. */
 export class RestoreWriter {
   kept = 0;
+  /** Keys that were skipped because they are a lease, in the backup or in the cluster. */
+  leases = 0;
   readonly #client: RowClient;
   readonly #writer: RowWriter;
   readonly #plan: BucketPlan;
-  readonly #existing: Existing;
+  readonly #choices: RestoreChoices;
   readonly #lww: LwwGuard;
 
-  constructor(client: RowClient, plan: BucketPlan, existing: Existing, lww: LwwGuard) {
+  constructor(client: RowClient, plan: BucketPlan, choices: RestoreChoices, lww: LwwGuard) {
+    const { includeLeases } = choices;
     const newWriteId = (): string => plan.provenance.newWriteId();
     this.#client = client;
-    this.#writer = new RowWriter(client, { timeoutMs: ROW_TIMEOUT_MS, newWriteId });
+    this.#writer = new RowWriter(client, { timeoutMs: ROW_TIMEOUT_MS, includeLeases, newWriteId });
     this.#plan = plan;
-    this.#existing = existing;
+    this.#choices = choices;
     this.#lww = lww;
   }
 
   async write(stored: BucketRow): Promise<RowResult> {
+    const { existing, includeLeases } = this.#choices;
     const row = this.#plan.expires ? withMaxTtl(stored) : stored;
     const isStrong = this.#plan.copy.properties.mode === "strong";
     // Earlier releases backed up locks, which would return without their holders.
-    if (isStrong && row.contents.some(showsLease)) return { retried: false, expired: true };
+    if (isStrong && !includeLeases && row.contents.some(showsLease)) {
+      this.leases += 1;
+      return { retried: false, expired: true };
+    }
     try {
-      if (this.#existing === "replace") return await this.#writer.write(row);
+      if (existing === "replace") return await this.#writer.write(row);
       return await (isStrong
         ? this.#writer.writeGuarded(row, { ifAbsent: true })
         : this.#createAfterRead(row));
     } catch (error) {
       if (!hasCode(error, "condition-unmet")) throw error;
+      if (existing === "replace") this.leases += 1;
       return this.#keep();
     }
   }

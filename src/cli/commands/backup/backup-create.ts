@@ -53,6 +53,7 @@ const EARLIER_NODES = [
 interface CreateFlags extends GlobalFlags {
   readonly since?: string;
   readonly consistent?: boolean;
+  readonly includeLeases?: boolean;
 }
 
 export function addBackupCreate(group: KvCommand, shell: Shell): void {
@@ -66,6 +67,7 @@ export function addBackupCreate(group: KvCommand, shell: Shell): void {
       "incremental: only the changes since this backup, or since the cluster's newest in a directory",
     )
     .option("--consistent", "copy the strong buckets as of one moment, or fail")
+    .option("--include-leases", "also copy held locks and other leases")
     .examples(
       "kv backup create /backups",
       "kv backup create /backups --consistent",
@@ -127,6 +129,8 @@ async function create(
   let rows = 0;
   const onRow = (): void => progress.row({ end: (rows += 1) });
   const onNote = (text: string) => progress.print(() => output.note(text));
+  let omitsLeases = false;
+  const leases = { includeLeases: flags.includeLeases, onLeaseOmitted: () => void (omitsLeases = true) };
   try {
     const tokenFloor = () => tokenFloorOf({ client, endpoints, signal });
     const mirrors = () => mirrorsOf(client, status, signal);
@@ -139,13 +143,14 @@ async function create(
         : await deletedKeysFinder({ clusterId, folder: dirname(file) }, modules);
     const made = await createBackup(
       { ...cluster, earlier, hadUsers: typeof status.access?.users === "string" },
-      { ...modules, ...mode, findDeleted },
+      { ...modules, ...mode, ...leases, findDeleted },
     );
     signal.throwIfAborted();
     const written = isInFolder && made.omitted ? partialPath(file) : file;
     await sink.commit(written);
     progress.close();
     await report(made, { file: written, rowsPerSecond: progress.rowsPerSecond(), output });
+    if (omitsLeases) await output.note("held locks and other leases are left out; --include-leases copies them");
     if (isInFolder) await prunePartial(made, path).catch(warnOfPruning);
     return await reportOmitted({ path: written, manifest: made }, output);
   } catch (error) {

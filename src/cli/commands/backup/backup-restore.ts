@@ -51,6 +51,7 @@ export function addBackupRestore(group: KvCommand, shell: Shell): void {
       "--ignore-identity",
       "with --apply-deletes: also keys restored from another cluster with the same id",
     )
+    .option("--include-leases", "also restore locks, and let --existing replace overwrite held ones")
     .option("--only <BUCKET>", "restore only this bucket")
     .option("--as <NAME>", "with --only: restore it under this name")
     .option("--from <PART>", "resume an interrupted restore at this part", wholeNumber, 1)

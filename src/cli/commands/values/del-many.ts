@@ -19,6 +19,7 @@ export interface DelFlags extends WriteFlags {
   readonly end?: string;
   readonly all?: boolean;
   readonly dryRun?: boolean;
+  readonly includeLeases?: boolean;
   readonly yes?: boolean;
   readonly r?: QuorumChoice;
 }
@@ -31,7 +32,7 @@ export async function deleteMany(
   { output, shell }: { readonly output: Output; readonly shell: Shell },
 ): Promise<number> {
   const flags = command.optsWithGlobals<DelFlags>();
-  const { bucket, all, dryRun = false, r, w, durability } = flags;
+  const { bucket, all, dryRun = false, includeLeases, r, w, durability } = flags;
   const selection = selectionOf(command);
   const subject = `${describe(selection)} in bucket '${bucket}'`;
   if (!dryRun && flags.yes !== true) {
@@ -51,7 +52,7 @@ export async function deleteMany(
   const limits = { timeoutMs: bulkTimeout(command, ROW_TIMEOUT_MS), signal: shell.signal };
   const range = { ...(start && { start }), ...(end && { end }) };
   const options = { bucket, ...range, all, dryRun, r, w, durability, onProgress, ...limits };
-  const stopped = await client.deletePrefix(prefix, options).then(
+  const stopped = await client.deletePrefix(prefix, { ...options, includeLeases }).then(
     () => undefined,
     (error: unknown) => error,
   );
@@ -69,7 +70,7 @@ export async function deleteMany(
     const failures = complete ? "" : `, failed ${failed}, unknown ${unknown}`;
     await output.data(`deleted ${deleted}${failures}, ${keysPerSecond} keys/s\n`);
   }
-  await explain(totals, output);
+  await explain(totals, flags, output);
   if (complete && deleted === 0 && /[*?]/.test(flags.prefix ?? ""))
     await output.note("a prefix has no wildcards: * and ? match only themselves");
   if (complete) return EXIT.ok;
@@ -126,11 +127,15 @@ function describe({ prefix, start, end }: Selection): string {
 
 async function explain(
   { leasesKept, degraded, unknown }: DeletePrefixProgress,
+  { includeLeases }: DelFlags,
   output: Output,
 ): Promise<void> {
   if (leasesKept > 0) {
+    const advice = includeLeases
+      ? ""
+      : ", and --include-leases deletes those of put --lease or wait";
     await output.warn(
-      `held locks and other leases are kept: ${leasesKept}; they end when their holders stop`,
+      `held locks and other leases are kept: ${leasesKept}; they end when their holders stop${advice}`,
     );
   }
   if (degraded) {

@@ -33,6 +33,7 @@ export function addDel(program: KvCommand, shell: Shell): void {
   }
   command
     .option("--dry-run", "for many keys: delete nothing, and count them")
+    .option("--include-leases", "for many keys: also those of put --lease, but not of kv lock")
     .option("--yes", "for many keys: confirm; this cannot be undone")
     .option(
       "-r <COUNT>",
@@ -74,14 +75,17 @@ function givenOnce(text: string, earlier: string | undefined): string {
 
 /** @throws CliError unless the command line names either one key or many */
 function checkForm(key: string | undefined, flags: DelFlags): void {
-  const { prefix, start, end, all, dryRun, yes, r } = flags;
+  const { prefix, start, end, all, dryRun, yes, r, includeLeases } = flags;
   const many = "--prefix, --start, --end or --all";
   const isMany = (prefix ?? start ?? end ?? all) !== undefined;
   if (isMany === (key !== undefined)) {
     const advice = isMany ? "To name the bucket, use -b." : undefined;
     throw new CliError(EXIT.usage, `give either a KEY, or ${many}`, advice);
   }
-  if (!isMany && (dryRun ?? yes ?? r) !== undefined) {
-    throw new CliError(EXIT.usage, `--dry-run, --yes and -r need ${many} instead of a KEY`);
+  if (!isMany && (dryRun ?? yes ?? r ?? includeLeases) !== undefined) {
+    throw new CliError(
+      EXIT.usage,
+      `--include-leases, --dry-run, --yes and -r need ${many} instead of a KEY`,
+    );
   }
 }
