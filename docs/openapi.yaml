@@ -207,6 +207,7 @@ paths:
         - $ref: "#/components/parameters/WaitForTurn"
         - $ref: "#/components/parameters/Lease"
         - $ref: "#/components/parameters/KeepTtl"
+        - $ref: "#/components/parameters/ExpiresBy"
         - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
@@ -427,6 +428,7 @@ paths:
         - $ref: "#/components/parameters/WaitForTurn"
         - $ref: "#/components/parameters/Lease"
         - $ref: "#/components/parameters/KeepTtl"
+        - $ref: "#/components/parameters/ExpiresBy"
         - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
@@ -2241,6 +2243,12 @@ components:
       description: In mode `strong`, keeps the key's expiry. `ttl` then applies only to a new key. Needs 0.9.0, finalised.
       schema: { enum: ["", "true", "false"] }
       example: ""
+    ExpiresBy:
+      name: expiresBy
+      in: query
+      description: With `ttl`, the value expires by this time, in Unix milliseconds. Needs 0.10.0, finalised.
+      schema: { type: integer, format: int64, minimum: 0 }
+      example: 4102444800000
     RestoreStart:
       name: restoreStart
       in: query
@@ -3314,6 +3322,7 @@ components:
           description: For put and increment. Required for touch, where null removes the TTL.
           oneOf: [{ $ref: "#/components/schemas/Ttl" }, { type: "null" }]
         keepTtl: { type: boolean, description: For put. As the parameter of a PUT. }
+        expiresBy: { type: integer, format: int64, description: For put. As the parameter of a PUT. }
         restoreStart: { type: integer, format: int64 }
         lease: { type: boolean, description: For put. Nodes before 0.8.0 reject the operation. }
         by: { $ref: "#/components/schemas/Counter", description: For increment. Default 1. }

@@ -35,6 +35,7 @@ import type { BeginIncrement } from "./calls/increment-history.ts";
 import { limitedOf } from "./calls/increment-call.ts";
 import {
   isRetryOf,
+  EXPIRES_BY,
   RESTORE_START,
   UNLESS_LEASE,
   type IncrementOptions,
@@ -81,6 +82,8 @@ export type BatchOperation<V extends Value = string | Uint8Array> =
   | ({
       readonly op: "put";
       readonly value: V;
+      /** @internal */
+      readonly [EXPIRES_BY]?: number | undefined;
       readonly contentType?: string | undefined;
       readonly contentEncoding?: string | undefined;
       readonly ttlSeconds?: number | undefined;
@@ -284,6 +287,7 @@ function itemOf(operation: Operation, { mintWriteId, beginIncrement }: BatchModu
     contentType,
     contentEncoding: operation.contentEncoding ?? undefined,
     ttl: operation.ttlSeconds,
+    expiresBy: operation[EXPIRES_BY],
     keepTtl: operation.keepTtl === true ? true : undefined,
     lease: operation.lease === true ? true : undefined,
   };

@@ -149,6 +149,7 @@ export function writePlanOf(
     update,
     ttlSeconds,
     keepTtl,
+    expiresBy: request.expiresBy,
     bucketTtlSeconds: properties.ttlSeconds,
     identity: writeIdentity({ writeId, content, ttlSeconds, keepTtl, update }),
     attempt,

@@ -88,6 +88,9 @@ export function bucketFor(config: ClusterConfig, request: BucketRequest): Bucket
   if (request.keepTtl === true && !isFinal(config, FEATURES["keep-ttl"].since)) {
     throw notFinal("keepTtl is available", "keep-ttl");
   }
+  if (request.expiresBy !== undefined && !isFinal(config, FEATURES["expires-by"].since)) {
+    throw notFinal("expiresBy is available", "expires-by");
+  }
   return properties;
 }
 

@@ -29,8 +29,18 @@ export const KEY_OPERATIONS = {
   put: {
     method: "PUT",
     label: "write",
-    query: ["w", "timeout", "durability", "ttl", "wait", "lease", "restoreStart", "keepTtl"],
-    batchQuery: ["w", "durability", "ttl", "lease", "restoreStart", "keepTtl"],
+    query: [
+      "w",
+      "timeout",
+      "durability",
+      "ttl",
+      "wait",
+      "lease",
+      "restoreStart",
+      "keepTtl",
+      "expiresBy",
+    ],
+    batchQuery: ["w", "durability", "ttl", "lease", "restoreStart", "keepTtl", "expiresBy"],
   },
   delete: {
     method: "DELETE",

@@ -63,6 +63,8 @@ export interface WriteRequest extends Traced {
   readonly ttlSeconds: number | undefined;
   /** Strong buckets only: a put keeps the expiry of the key's value, if there is one, instead of setting a TTL. */
   readonly keepTtl?: boolean | undefined;
+  /** Only for a put with `ttlSeconds`: the TTL ends by this time, in Unix milliseconds. */
+  readonly expiresBy?: number | undefined;
   /** The idempotency key. Generated unless the client supplies one. */
   readonly writeId: WriteId | undefined;
   /** Siblings buckets only: the causal context token, which lists the versions that the client has read. */

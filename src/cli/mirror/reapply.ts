@@ -6,6 +6,7 @@ import { fieldsOf } from "../../core/encoding/json-fields.ts";
 import { hasCode } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { Output } from "../output/output.ts";
+import { ExactExpiry } from "../rows/exact-expiry.ts";
 import { linesOf, type Line } from "../rows/lines.ts";
 import { ordered } from "../rows/ordered.ts";
 import { unexpiredOf } from "../rows/row-writer.ts";
@@ -23,6 +24,7 @@ export async function reapply(
   { kv, output }: { readonly kv: KvClient; readonly output: Output },
 ): Promise<number> {
   const counts = { applied: 0, changed: 0, ignored: 0 };
+  const expiry = new ExactExpiry();
   const modes = new Map<string, string>();
   const apply = async ({ bytes, number }: Line): Promise<Result> => {
     const saved = bytes && jsonObject(bytes);
@@ -33,7 +35,7 @@ export async function reapply(
     if (saved?.get("kind") !== "unreplicated") return "ignored";
     if (!modes.has(bucket)) modes.set(bucket, (await kv.admin.bucket(bucket, options)).mode);
     const key = { row: parseRow(fields), peer, isStrong: modes.get(bucket) === "strong" };
-    const result = await writeUnlessChanged(key, { ...options, bucket }, kv);
+    const result = await writeUnlessChanged(key, { ...options, bucket }, { kv, expiry });
     if (result === "changed") await output.note(`line ${number}: skipped a key that has changed`);
     return result;
   };
@@ -47,7 +49,7 @@ export async function reapply(
 async function writeUnlessChanged(
   { row, peer, isStrong }: { row: Row; peer: readonly ComparedVersion[]; isStrong: boolean },
   options: CallOptions,
-  kv: KvClient,
+  { kv, expiry }: { readonly kv: KvClient; readonly expiry: ExactExpiry },
 ): Promise<Result> {
   const read = await kv.get(row.key, options);
   const nowMs = Date.now();
@@ -61,9 +63,10 @@ async function writeUnlessChanged(
   const guarded = { ...options, ...(isStrong ? condition : { context: read.context }) };
   try {
     for (const { value, contentType, contentEncoding, expiresAt } of contents) {
-      const ttlSeconds = expiresAt ? Math.ceil((Date.parse(expiresAt) - nowMs) / 1_000) : undefined;
       if (value)
-        await kv.put(row.key, value, { ...guarded, contentType, contentEncoding, ttlSeconds });
+        await expiry.write({ expiresAt }, nowMs, (end) =>
+          kv.put(row.key, value, { ...guarded, contentType, contentEncoding, ...end }),
+        );
       else if (read.kind !== "absent") await kv.delete(row.key, guarded);
     }
   } catch (error) {

@@ -1,6 +1,7 @@
 import type { PutOptions, RESTORE_START } from "../../client/calls/call-options.ts";
 import type { WriteResult } from "../../client/responses/results.ts";
 import { KvError } from "../../core/errors.ts";
+import { ExactExpiry } from "./exact-expiry.ts";
 import type { RowClient, RowPutOptions } from "./row-client.ts";
 import type { Content, Row } from "./row.ts";
 import { LeaseGuard } from "../../client/prefix/spare-leases.ts";
@@ -41,6 +42,7 @@ export function unexpiredOf({ contents }: Row, nowMs: number): readonly Content[
  * whatever the bucket does with writes that have no context.
  */
 export class RowWriter {
+  readonly expiry = new ExactExpiry();
   readonly #client: RowClient;
   readonly #options: RowWriteOptions;
   /** Buckets that keep a single version: there is no context to read. */
@@ -94,28 +96,24 @@ export class RowWriter {
 
   async #store(
     { key, bucket }: BucketRow,
-    { value, contentType, contentEncoding, expiresAt, ttlSeconds }: Content,
+    { value, contentType, contentEncoding, ...end }: Content,
     sent: Guard & Pick<RowPutOptions, "timeoutMs">,
   ): Promise<WriteResult> {
     const { w, durability, includeLeases, newWriteId } = this.#options;
     const writeId = newWriteId?.();
-    const ttl = expiresAt === undefined ? ttlSeconds : this.#secondsUntil(expiresAt);
-    const content = { contentType, contentEncoding, ttlSeconds: ttl };
-    const options = { bucket, w, durability, writeId, ...content, ...sent };
+    const options = { bucket, w, durability, writeId, contentType, contentEncoding, ...sent };
     const put = (guard = {}): Promise<WriteResult> =>
-      this.#client.put(key, value, { ...options, ...guard });
-    if (includeLeases === true || sent.ifAbsent === true || sent.context !== undefined) return put();
+      this.expiry.write(end, this.#client.now(), (expiry) =>
+        this.#client.put(key, value, { ...options, ...expiry, ...guard }),
+      );
+    if (includeLeases === true || sent.ifAbsent === true || sent.context !== undefined)
+      return put();
     const written = await this.#leases.write(bucket, put);
     if (written !== undefined) return written;
-    throw new KvError("condition-unmet", "the key is a held lock, which is not overwritten without --include-leases");
-  }
-
-  /**
-   * Whole seconds, because a rollback restores into a release that accepts no fractions. At least 1, because the value
-   * had not expired when its row was started.
-   */
-  #secondsUntil(expiresAt: string): number {
-    return Math.max(1, Math.ceil((Date.parse(expiresAt) - this.#client.now()) / 1000));
+    throw new KvError(
+      "condition-unmet",
+      "the key is a held lock, which is not overwritten without --include-leases",
+    );
   }
 }
 

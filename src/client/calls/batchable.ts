@@ -3,7 +3,13 @@ import { quorumIn, readingOf, writtenOf } from "../responses/batch-results.ts";
 import type { ReadResult } from "../responses/reading.ts";
 import type { JsonObject } from "../responses/response.ts";
 import type { Batchable } from "../sending/call.ts";
-import { SHARED_START, isRetryOf, type GetOptions, type PutOptions } from "./call-options.ts";
+import {
+  SHARED_START,
+  EXPIRES_BY,
+  isRetryOf,
+  type GetOptions,
+  type PutOptions,
+} from "./call-options.ts";
 import { textBytes } from "../text-bytes.ts";
 import type { WriteCall } from "./write-call.ts";
 
@@ -77,6 +83,7 @@ export function batchableWrite(
       contentType,
       contentEncoding,
       ttl,
+      expiresBy: options[EXPIRES_BY],
       keepTtl: op === "put" && options.keepTtl === true ? true : undefined,
     }),
     valueIn: writtenIn,

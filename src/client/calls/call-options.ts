@@ -11,6 +11,8 @@ export type QuorumChoice = number | "one" | "quorum" | "all";
 export const SHARED_START = Symbol("course");
 /** Internal option through which `kv backup restore` sends `restoreStart`. */
 export const RESTORE_START = Symbol("restore start");
+/** Internal option through which `kv` sends `expiresBy`. */
+export const EXPIRES_BY = Symbol("expires by");
 /** Internal: the write fails with `condition-unmet` if its key is a held lease. Registered for the adapters' bundles. */
 export const UNLESS_LEASE: unique symbol = Symbol.for("quorate.unlessLease");
 /** Internal method through which `kv` requests the debug routes, which are not part of the client's interface. */
@@ -132,6 +134,8 @@ export function isRetryOf({ isRetry, repeats }: DeleteOptions): boolean | undefi
 }
 
 export interface PutOptions extends DeleteOptions {
+  /** @internal */
+  readonly [EXPIRES_BY]?: number | undefined;
   /** Write only if the key has no value, so that one of several concurrent callers succeeds. Mode `strong` only. */
   readonly ifAbsent?: boolean | undefined;
   /** With `ifAbsent`: while the key has a value, wait for up to `timeoutMs`. Waiters are served in order of arrival. */

@@ -2,6 +2,7 @@ import type { WriteId } from "../../core/ids.ts";
 import type { Call } from "../sending/call.ts";
 import {
   isRetryOf,
+  EXPIRES_BY,
   RESTORE_START,
   SHARED_START,
   UNLESS_LEASE,
@@ -38,7 +39,8 @@ export function putCall(key: Key, value: unknown, writing: Writing<PutOptions>):
   const keepTtl = options.keepTtl === true ? "" : undefined;
   const contentEncoding = options.contentEncoding ?? undefined;
   const { body, contentType } = contentOf(value, options);
-  const call = writeCall(key, writing, { ttl: options.ttlSeconds, keepTtl, wait, lease });
+  const { ttlSeconds: ttl, [EXPIRES_BY]: expiresBy } = options;
+  const call = writeCall(key, writing, { ttl, expiresBy, keepTtl, wait, lease });
   call.method = "PUT";
   call.body = body;
   if (contentType !== undefined) call.headers["content-type"] = contentType;

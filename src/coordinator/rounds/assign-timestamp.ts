@@ -168,18 +168,21 @@ export function ttlStartMsOf({ timestamp, latest }: AssignedTimestamp): number {
  * With `leasing`, the TTL is also recorded as a lease, which replicas time on their monotonic clocks, as for a lock.
  */
 export function versionOf(
-  { content, identity, ttlSeconds, bucketTtlSeconds, leasing }: WritePlan,
+  { content, identity, ttlSeconds, bucketTtlSeconds, expiresBy, leasing }: WritePlan,
   assigned: AssignedTimestamp & Pick<Version, "actor">,
   ballot?: Ballot,
 ): Version {
   const { timestamp, actor } = assigned;
   // A write without content is a delete, and a tombstone has no TTL.
   const seconds = content === undefined ? undefined : (ttlSeconds ?? bucketTtlSeconds);
-  const expiresAt = seconds === undefined ? undefined : ttlStartMsOf(assigned) + ttlMsOf(seconds);
+  const startMs = ttlStartMsOf(assigned);
+  // As with any TTL, the version expires after its own timestamp, even if `expiresBy` has passed.
+  const msMax = expiresBy === undefined ? Infinity : Math.max(1, expiresBy - startMs);
+  const ms = seconds === undefined ? undefined : Math.min(ttlMsOf(seconds), msMax);
+  const expiresAt = ms === undefined ? undefined : startMs + ms;
   const version = { timestamp, actor, writeId: identity.writeId, content, expiresAt };
-  if (seconds === undefined || leasing === undefined) return version;
-  return {
-    ...version,
-    lease: leaseOf(version, ttlMsOf(seconds), leasing, ballot),
-  };
+  if (ms === undefined || leasing === undefined) return version;
+  // An inferred lease ends by its own timer alone, so keys with one expiry would not end together.
+  const kind = leasing === "inferred" && expiresBy !== undefined ? "plain" : leasing;
+  return { ...version, lease: leaseOf(version, ms, kind, ballot) };
 }

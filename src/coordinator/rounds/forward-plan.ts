@@ -41,6 +41,7 @@ export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
     content,
     ttlSeconds,
     keepTtl,
+    expiresBy: plan.expiresBy,
     durability,
     w,
     context,

@@ -47,6 +47,8 @@ export interface WritePlan {
   readonly ttlSeconds: number | undefined;
   /** Of `strong` puts: the TTL applies only if the key has no value, whose expiry stays otherwise. */
   readonly keepTtl?: boolean | undefined;
+  /** The TTL ends by this time, in Unix milliseconds. */
+  readonly expiresBy?: number | undefined;
   readonly bucketTtlSeconds?: number | undefined;
   /** Set if replicas also time the TTL on their monotonic clocks, as a lease. Locks use this. */
   readonly leasing?: LeaseKind | undefined;

@@ -354,6 +354,7 @@ function planOf(
     content,
     ttlSeconds,
     keepTtl,
+    expiresBy,
     durability,
     w,
     action,
@@ -380,6 +381,7 @@ function planOf(
     content,
     ttlSeconds,
     keepTtl,
+    expiresBy,
     bucketTtlSeconds: properties.ttlSeconds,
     leasing: hasLeases ? leaseKindFor(condition, content) : undefined,
     // The coordinator accounts for earlier attempts. It needs the outcome of this attempt alone, because it may try

@@ -15,6 +15,7 @@ export interface ModeChoices {
   readonly update?: Update | undefined;
   readonly lease?: boolean | undefined;
   readonly keepTtl?: boolean | undefined;
+  readonly expiresBy?: unknown;
   readonly wait?: unknown;
   readonly restoreStart?: unknown;
 }

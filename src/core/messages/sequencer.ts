@@ -43,6 +43,8 @@ export interface SequencerRequest {
   readonly ttlSeconds: number | undefined;
   /** With the feature `keep-ttl`: a put keeps the expiry of the value that it replaces. */
   readonly keepTtl?: boolean | undefined;
+  /** With the feature `expires-by`: the TTL ends by this time, in Unix milliseconds. */
+  readonly expiresBy?: number | undefined;
   readonly durability: Durability;
   /** {@link USUAL_W} means the bucket's W in the sequencer's configuration. */
   readonly w: number;
@@ -116,6 +118,7 @@ const SECOND_FLAG_SENT_AFTER = 1;
 const SECOND_FLAG_RETRY = 2;
 const SECOND_FLAG_MUST_NOT_GROW = 4;
 const SECOND_FLAG_KEEP_TTL = 8;
+const SECOND_FLAG_EXPIRES_BY = 64;
 /** Keeps `sentAfter` positive: a client may have sent its request before the sequencer started. */
 const SENT_AFTER_BIAS_MS = 2 ** 48;
 
@@ -142,7 +145,8 @@ const STEP_MARK = 0xffff;
  * Appends what follows the key. Sizes are in bytes:
  *
  *     flags, 1 | [second flags, 1] | W, 1 | [sentAfter, 8] | write id | [content type] | [content encoding] |
- *     [TTL, 8] | [context] | [condition] | [step] | [update] | [value] | CRC-32 of the key and all of these
+ *     [TTL, 8] | [expiresBy, 8] | [context] | [condition] | [step] | [update] | [value] |
+ *     CRC-32 of the key and all of these
  *
  * Flags say which optional fields are present. `FLAG_EFFECTS` announces the update, which may be empty, and `STEP_MARK`
  * the step. An update has no value, like a delete. A decoder that knows only the original layout rejects its bytes
@@ -165,6 +169,7 @@ export function encodeSequencerRequest(writer: ByteWriter, request: SequencerReq
   if (content?.contentType !== undefined) writer.shortText(content.contentType);
   if (content?.contentEncoding !== undefined) writer.shortText(content.contentEncoding);
   if (ttlSeconds !== undefined) writer.u64(Math.ceil(ttlMsOf(ttlSeconds) / ttlUnitMs(withEffects)));
+  if (request.expiresBy !== undefined) writer.u64(request.expiresBy);
   if (context !== undefined) writeContext(writer, context);
   if (condition !== undefined) writeJson(writer, condition);
   if (request.step !== undefined) writeStep(writer, request.step);
@@ -190,12 +195,19 @@ function flagsOf(
   );
 }
 
-function secondFlagsOf({ sentAfter, isRetry, mustNotGrow, keepTtl }: SequencerRequest): number {
+function secondFlagsOf({
+  sentAfter,
+  isRetry,
+  mustNotGrow,
+  keepTtl,
+  expiresBy,
+}: SequencerRequest): number {
   return (
     (sentAfter === undefined ? 0 : SECOND_FLAG_SENT_AFTER) |
     (sentAfter !== undefined && isRetry === true ? SECOND_FLAG_RETRY : 0) |
     (mustNotGrow === true ? SECOND_FLAG_MUST_NOT_GROW : 0) |
-    (keepTtl === true ? SECOND_FLAG_KEEP_TTL : 0)
+    (keepTtl === true ? SECOND_FLAG_KEEP_TTL : 0) |
+    (expiresBy === undefined ? 0 : SECOND_FLAG_EXPIRES_BY)
   );
 }
 
@@ -215,6 +227,7 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   const contentEncoding = flags & FLAG_CONTENT_ENCODING ? reader.shortText() : undefined;
   const withEffects = (flags & FLAG_EFFECTS) !== 0;
   const ttlSeconds = flags & FLAG_TTL ? (reader.u64() * ttlUnitMs(withEffects)) / 1_000 : undefined;
+  const expiresBy = secondFlags & SECOND_FLAG_EXPIRES_BY ? reader.u64() : undefined;
   const context = flags & FLAG_CONTEXT ? readContext(reader) : undefined;
   const sentCondition = flags & FLAG_CONDITION ? (readJson(reader) as Condition) : undefined;
   const step = withEffects ? readStep(reader) : undefined;
@@ -234,6 +247,7 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
     content,
     ttlSeconds,
     keepTtl,
+    expiresBy,
     durability,
     w,
     context,

@@ -133,6 +133,8 @@ export const FEATURES = {
   "single-consent": { since: "0.9.0", sent: "known" },
   /** A put keeps its key's expiry: `keepTtl` in `messages/sequencer.ts`. */
   "keep-ttl": { since: "0.9.0", sent: "final" },
+  /** A put has an absolute limit on its expiry: `expiresBy` in `messages/sequencer.ts`. */
+  "expires-by": { since: "0.10.0", sent: "final" },
   /** Members report the keys that transactions use during a backup: `node/replica/store/indexes/intent-log.ts`. */
   "intent-logs": { since: "0.9.0", sent: "known" },
   /** The cluster configuration may hold users: `access/stored-users.ts`. */

@@ -283,3 +283,18 @@ test("a bucket above its quota is restored with all its keys and its quota, even
     code: "quota-exceeded",
   });
 });
+
+test.for(MODES)("restored keys of a %s bucket keep their expiries to the millisecond", async (mode) => {
+  const pair = await BucketPair.of({ mode }, []);
+  // The large value is not batched.
+  const values = { a: "old", b: "old", large: "x".repeat(20_000) };
+  for (const [key, value] of Object.entries(values))
+    await client.put(key, value, { bucket: pair.source, ttlSeconds: 3_600.123 });
+  await pair.backUp();
+  await pair.restore();
+  const expiriesIn = async (bucket: string): Promise<unknown> => {
+    const { entries } = await client.listPage({ bucket, values: true });
+    return entries.map((entry) => entry.kind === "value" && entry.expiresAt);
+  };
+  expect(await expiriesIn(pair.target)).toEqual(await expiriesIn(pair.source));
+});

@@ -81,6 +81,10 @@ export async function restoreRows(
   const kept = [...writers.values()].reduce((sum, writer) => sum + writer.kept, 0);
   if ([...writers.values()].some(({ leases }) => leases > 0))
     await output.note("locks are neither restored nor overwritten without --include-leases");
+  if ([...writers.values()].some(({ hasExactExpiries }) => !hasExactExpiries))
+    await output.note(
+      "expiries may have moved by a second, because this cluster has not finalised release 0.10.0",
+    );
   return { tally, kept, next: resumePoint.next, skippedDeletes };
 }
 

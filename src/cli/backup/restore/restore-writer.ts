@@ -37,6 +37,10 @@ export class RestoreWriter {
     this.#lww = lww;
   }
 
+  get hasExactExpiries(): boolean {
+    return this.#writer.expiry.isSupported;
+  }
+
   async write(stored: BucketRow): Promise<RowResult> {
     const { existing, includeLeases } = this.#choices;
     const row = this.#plan.expires ? withMaxTtl(stored) : stored;

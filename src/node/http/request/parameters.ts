@@ -23,6 +23,8 @@ export interface Parameters {
   readonly ttlSeconds: number | undefined;
   /** For a put: the key's value, if it has one, passes its expiry on. */
   readonly keepTtl?: true | undefined;
+  /** For a put: its TTL ends by this time, in Unix milliseconds. */
+  readonly expiresBy?: number | undefined;
   readonly restoreStart?: number | undefined;
   /** For a touch, the write that changes only a value's TTL: `ttl=none`. */
   readonly removesTtl: boolean;
@@ -175,6 +177,7 @@ function parametersOf(query: string, kind: RequestKind): Parameters {
     durability: parseDurability(values.get("durability")),
     ttlSeconds: removesTtl ? undefined : parseTtl(values.get("ttl")),
     keepTtl: parseKeepTtl(values),
+    expiresBy: parseExpiresBy(values),
     removesTtl,
     restoreStart: parseInteger("restoreStart", values.get("restoreStart")),
     increment: parseInteger("increment", values.get("increment")),
@@ -322,6 +325,12 @@ function parseKeepTtl(values: ReadonlyMap<string, string>): true | undefined {
   const other = ["lease", "wait"].find((name) => parseSwitch(name, values.get(name)));
   if (other === undefined) return true;
   throw new KvError("parameter-invalid", `${other} starts a new TTL: omit it or keepTtl`);
+}
+
+function parseExpiresBy(values: ReadonlyMap<string, string>): number | undefined {
+  const ms = parseInteger("expiresBy", values.get("expiresBy"));
+  if (ms === undefined || (ms >= 0 && values.has("ttl"))) return ms;
+  throw new KvError("parameter-invalid", "expiresBy takes Unix milliseconds, and needs a ttl");
 }
 
 /** A prefix that is longer than any key is a mistake. */

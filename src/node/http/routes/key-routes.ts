@@ -332,7 +332,17 @@ function preventProxyRetry<T>({ attempt }: WriteRequest, writing: Promise<T>): P
 function writeRequestOf(
   exchange: Exchange,
   { bucket, key }: KeyTarget,
-  { w, timeoutMs, durability, restoreStart, ttlSeconds, keepTtl, wait, lease }: Parameters,
+  {
+    w,
+    timeoutMs,
+    durability,
+    restoreStart,
+    ttlSeconds,
+    keepTtl,
+    expiresBy,
+    wait,
+    lease,
+  }: Parameters,
 ): ParsedWrite {
   const { request, requestId, traceparent, span, user } = exchange;
   checkKvHeaders(request);
@@ -350,6 +360,7 @@ function writeRequestOf(
     restoreStart,
     ttlSeconds,
     keepTtl,
+    expiresBy,
     writeId: writeIdOf(request),
     attempt: attemptOf(request),
     // The earliest time at which the client may have sent the request, and whether its arrival shows signs of a delay.
