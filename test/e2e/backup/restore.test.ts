@@ -11,6 +11,8 @@ import { FakeNode } from "../../support/fakes/fake-node.ts";
 import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { kv, type CommandResult } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { backUpTo } from "../../unit/cli/backup/back-up.ts";
+import { FakeBucket } from "../../unit/cli/backup/fake-bucket.ts";
 import { forwardRequest } from "./hanging-proxy.ts";
 import { untilFinalised } from "./until-final.ts";
 
@@ -284,17 +286,41 @@ test("a bucket above its quota is restored with all its keys and its quota, even
   });
 });
 
-test.for(MODES)("restored keys of a %s bucket keep their expiries to the millisecond", async (mode) => {
-  const pair = await BucketPair.of({ mode }, []);
-  // The large value is not batched.
-  const values = { a: "old", b: "old", large: "x".repeat(20_000) };
-  for (const [key, value] of Object.entries(values))
-    await client.put(key, value, { bucket: pair.source, ttlSeconds: 3_600.123 });
+test.for(MODES)(
+  "restored keys of a %s bucket keep their expiries to the millisecond",
+  async (mode) => {
+    const pair = await BucketPair.of({ mode }, []);
+    // The large value is not batched.
+    const values = { a: "old", b: "old", large: "x".repeat(20_000) };
+    for (const [key, value] of Object.entries(values))
+      await client.put(key, value, { bucket: pair.source, ttlSeconds: 3_600.123 });
+    await pair.backUp();
+    await pair.restore();
+    const expiriesIn = async (bucket: string): Promise<unknown> => {
+      const { entries } = await client.listPage({ bucket, values: true });
+      return entries.map((entry) => entry.kind === "value" && entry.expiresAt);
+    };
+    expect(await expiriesIn(pair.target)).toEqual(await expiriesIn(pair.source));
+  },
+);
+
+test("keys above their bucket's lowered limits are restored, and then the limits, even after an interruption", async () => {
+  const pair = await BucketPair.of({ mode: "siblings", blindWrites: "sibling" }, ["a", "k"]);
+  await client.put("k", "other", { bucket: pair.source });
+  const limits = { valueBytesMax: 4, siblingsMax: 1 };
+  await client.admin.putBucket(pair.source, limits);
   await pair.backUp();
-  await pair.restore();
-  const expiriesIn = async (bucket: string): Promise<unknown> => {
-    const { entries } = await client.listPage({ bucket, values: true });
-    return entries.map((entry) => entry.kind === "value" && entry.expiresAt);
-  };
-  expect(await expiriesIn(pair.target)).toEqual(await expiriesIn(pair.source));
+  await pair.interruptAfterFirstWrite();
+  expect((await pair.restore("--existing", "keep")).exitCode).toBe(0);
+  expect(await pair.values("k")).toEqual(["old", "other"]);
+  expect(await client.admin.bucket(pair.target)).toMatchObject(limits);
+});
+
+test("a backup that is wider than the cluster is restored with a warning for each changed property, as its dry run says", async () => {
+  const wide = new FakeBucket("wide", "off", { mode: "siblings", n: 8, r: 5, w: 5 });
+  const file = await backUpTo(join(temporaryFolder(), "wide"), [wide]);
+  for (const flags of [["--dry-run"], []]) {
+    const { exitCode, stderr } = await kv(["backup", "restore", file, ...flags, "-q", "-e", url]);
+    expect([exitCode, stderr.match(/has \w 1 in this cluster/g)?.length]).toEqual([0, 3]);
+  }
 });

@@ -1,18 +1,33 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Bucket, BucketSettings, KvClient } from "../../../client/client.ts";
+import { majority, SIBLINGS_MAX, VALUE_BYTES_MAX } from "../../../core/buckets/bucket.ts";
+import { hasProperty, type PropertyName } from "../../../core/buckets/bucket-properties.ts";
 import { hasCode } from "../../../core/errors.ts";
+import { SIBLINGS_REPLICAS_MAX } from "../../../core/version/siblings/successor.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
-import { CHANGE_MS_MAX } from "../../key-options.ts";
 import { ROW_TIMEOUT_MS } from "../../rows/row-client.ts";
 import { parseRow } from "../../rows/row.ts";
 import { completeReadQuorum } from "../../../client/calls/bucket-calls.ts";
 import type { LatestRows } from "../latest-rows.ts";
 import type { BucketCopy, ClusterName } from "../manifest.ts";
 import { Provenance } from "./provenance.ts";
+import { pick } from "./set-properties.ts";
 
 /** The name of a bucket that was just removed is released within seconds. */
 const RELEASE_POLLS_MAX = 20;
 const RELEASE_POLL_MS = 250;
+
+/**
+ * The limits that a bucket's own keys may not meet, and the value of each until they are written. A value that never
+ * expires would inherit the TTL, a full bucket is slightly above its quota, and the others may have been lowered.
+ */
+const LIFTED = {
+  ttlSeconds: null,
+  quotaBytes: null,
+  valueBytesMax: VALUE_BYTES_MAX,
+  siblingsMax: SIBLINGS_MAX,
+} as const;
+type Limit = keyof typeof LIFTED;
 
 export type BucketState = "new" | "empty" | "has keys";
 
@@ -25,20 +40,16 @@ export interface BucketPlan {
   readonly provenance: Provenance;
   /** The properties to set before its keys are written; undefined: leave them unchanged. */
   readonly before: BucketSettings | undefined;
-  /** The TTL that it gets only after its keys, because values that never expire would otherwise inherit it. */
-  readonly deferredTtlSeconds: number | undefined;
-  /** The quota that it gets only after its keys, because a full bucket is slightly above its quota. */
-  readonly deferredQuotaBytes?: number | undefined;
-  /** Each key has fewer copies than it had in the cluster of the backup. */
-  readonly hasFewerCopies: boolean;
+  /** The properties that it gets only after its keys; see {@link LIFTED}. */
+  readonly deferred: BucketSettings;
   /** The bucket has a TTL, which values without their own expiry would inherit. */
   readonly expires: boolean;
   /** With this R a read sees every acknowledged write. undefined: the bucket's own R. */
   readonly readQuorum: number | undefined;
   /** Names properties that the operator may want to change afterwards. */
   readonly warning?: string | undefined;
-  /** Set if the bucket exists with other partition keys than in the backup. */
-  readonly placementWarning?: string | undefined;
+  /** One for each property that the bucket cannot get from the backup. */
+  readonly differences: readonly string[];
 }
 
 type Change = Omit<BucketPlan, "copy" | "name" | "state" | "provenance">;
@@ -79,7 +90,11 @@ export async function planBuckets(
     await sleep(RELEASE_POLL_MS, undefined, { signal });
     ({ buckets, removed } = await client.admin.buckets(options));
   }
-  const members = (await client.admin.members(options)).members.length;
+  // During a rebalance, a new bucket must fit the members both before and after it.
+  const states = (await client.admin.members(options)).members.map(({ state }) => state);
+  const members = Math.min(
+    ...["joining", "leaving"].map((other) => states.filter((state) => state !== other).length),
+  );
   const plans: BucketPlan[] = [];
   for (const copy of copies) {
     const { properties } = copy;
@@ -94,43 +109,37 @@ export async function planBuckets(
       );
     }
     const provenance = new Provenance({ ...cluster, bucket: properties.name });
-    const deferredTtlSeconds = await ttlToDefer(properties, { rows, signal });
-    const about = {
-      copy,
-      name,
-      provenance,
-      placementWarning: present && placementWarningOf(properties, present),
-    };
-    const quotaBytes = properties.quotaBytes ?? undefined;
+    const deferred = await limitsToDefer(properties, { rows, signal });
+    const about = { copy, name, provenance };
     if (present === undefined || (await isEmpty(client, name, options))) {
-      const change = changeOfEmpty(
-        { ...properties, name },
-        { present, members, deferredTtlSeconds },
-      );
+      const change = changeOfEmpty({ ...properties, name }, { present, members, deferred });
       plans.push({ ...about, state: present ? "empty" : "new", ...change });
       continue;
     }
-    const lacksTtl = deferredTtlSeconds !== undefined && present.ttlSeconds === null;
-    const lacksQuota = quotaBytes !== undefined && present.quotaBytes === undefined;
+    const lacking = limitsIn(deferred).filter(
+      (limit) => (present[limit] ?? null) === LIFTED[limit],
+    );
     const isUnfinished =
-      (lacksTtl || lacksQuota) &&
+      lacking.length > 0 &&
       (await hasOnlyRestoredKeys(client, { bucket: name, provenance }, options));
-    const change = changeOfUsed(properties, present, {
-      deferredTtlSeconds: isUnfinished && lacksTtl ? deferredTtlSeconds : undefined,
-      deferredQuotaBytes: isUnfinished && lacksQuota ? quotaBytes : undefined,
-    });
+    const change = changeOfUsed(properties, present, pick(deferred, isUnfinished ? lacking : []));
     plans.push({ ...about, state: "has keys", ...change });
   }
   return plans;
 }
 
-/** Not an error, because restoring into a prepared bucket is how partition keys are changed. */
-function placementWarningOf(
+/** Not errors, because restoring into a prepared bucket is how N and partition keys are changed. */
+function differencesOf(
   backedUp: Bucket,
-  { name, partitionSegments }: Bucket,
-): string | undefined {
-  if (backedUp.partitionSegments === partitionSegments) return undefined;
-  return `bucket '${name}' keeps its partitionSegments, ${partitionSegments ?? "none"}; the backup has ${backedUp.partitionSegments ?? "none"}`;
+  restored: BucketSettings & Pick<Bucket, "name">,
+  names: readonly PropertyName[],
+): readonly string[] {
+  return names
+    .filter((name) => hasProperty(backedUp.mode, name) && restored[name] !== backedUp[name])
+    .map(
+      (name) =>
+        `bucket '${restored.name}' has ${name} ${restored[name] ?? "none"} in this cluster; the backup has ${backedUp[name] ?? "none"}`,
+    );
 }
 
 function removedError(name: string): CliError {
@@ -141,50 +150,79 @@ function removedError(name: string): CliError {
   );
 }
 
-/** @returns the bucket's TTL if the backup has a value in it that never expires */
-async function ttlToDefer(
-  { name, ttlSeconds }: Bucket,
+/** The bucket's limits that its own keys may not meet. */
+async function limitsToDefer(
+  bucket: Bucket,
   { rows, signal }: Pick<PlanOptions, "rows" | "signal">,
-): Promise<number | undefined> {
-  if (ttlSeconds === null) return undefined;
-  for await (const entry of rows.entries({ bucket: name })) {
+): Promise<BucketSettings> {
+  const set = limitsIn(bucket).filter((limit) => bucket[limit] !== LIFTED[limit]);
+  const found = new Set<Limit>(set.filter((limit) => limit === "quotaBytes"));
+  for await (const entry of found.size < set.length ? rows.entries({ bucket: bucket.name }) : []) {
     signal.throwIfAborted();
-    const { contents } = parseRow(entry.fields());
-    if (contents.some(({ value, expiresAt }) => value !== null && expiresAt === undefined)) {
-      return ttlSeconds;
+    const values = parseRow(entry.fields()).contents.filter(({ value }) => value !== null);
+    if (values.length > bucket.siblingsMax) found.add("siblingsMax");
+    for (const { value, expiresAt } of values) {
+      if (expiresAt === undefined) found.add("ttlSeconds");
+      if ((value?.length ?? 0) > bucket.valueBytesMax) found.add("valueBytesMax");
     }
+    if (set.every((limit) => found.has(limit))) break;
   }
-  return undefined;
+  return pick(
+    bucket,
+    set.filter((limit) => found.has(limit)),
+  );
+}
+
+function limitsIn(settings: BucketSettings): readonly Limit[] {
+  return (Object.keys(LIFTED) as Limit[]).filter((limit) => settings[limit] !== undefined);
 }
 
 interface Found {
   readonly present: Bucket | undefined;
   readonly members: number;
-  readonly deferredTtlSeconds: number | undefined;
+  readonly deferred: BucketSettings;
 }
 
 /** A new or empty bucket gets the backup's properties before its first key, so that no interruption can lose them. */
-function changeOfEmpty(backedUp: Bucket, { present, members, deferredTtlSeconds }: Found): Change {
-  const { name, r, w, changes, deletesKeptSeconds, partitionSegments, quotaBytes, ...properties } =
-    backedUp;
-  const deferredQuotaBytes = quotaBytes ?? undefined;
-  const n = present?.n ?? Math.min(properties.n, members);
+function changeOfEmpty(backedUp: Bucket, { present, members, deferred }: Found): Change {
+  const {
+    name,
+    r,
+    w,
+    changes,
+    deletesKeptSeconds,
+    partitionSegments,
+    quotaBytes: _,
+    ...properties
+  } = backedUp;
+  const replicasMax = properties.mode === "siblings" ? SIBLINGS_REPLICAS_MAX : Infinity;
+  const n = present?.n ?? Math.min(properties.n, members, replicasMax);
+  // Earlier releases know no quota, so only one that exists is lifted.
+  const lifted = limitsIn(deferred).filter(
+    (limit) => limit !== "quotaBytes" || present?.quotaBytes !== undefined,
+  );
   const before = {
     ...properties,
     n,
     // R and W make sense only with their own N. With a different N the bucket gets the defaults.
     ...(n === properties.n && { r, w }),
-    ...(deferredTtlSeconds !== undefined && { ttlSeconds: null }),
-    ...(deferredQuotaBytes !== undefined &&
-      present?.quotaBytes !== undefined && { quotaBytes: null }),
+    ...pick(LIFTED, lifted),
     ...(changes === "on" && { changes, deletesKeptSeconds }),
     ...(present === undefined && partitionSegments !== undefined && { partitionSegments }),
   };
+  const defaults = { name, r: majority(n), w: majority(n), changes };
+  const restored = { ...defaults, ...present, ...before, ...deferred };
   return {
     before,
-    deferredQuotaBytes,
-    deferredTtlSeconds,
-    hasFewerCopies: n < properties.n,
+    deferred,
+    differences: differencesOf(backedUp, restored, [
+      "n",
+      "r",
+      "w",
+      "partitionSegments",
+      "quotaBytes",
+      "changes",
+    ]),
     warning:
       present === undefined && n === 1 && members > 1
         ? `bucket '${name}' gets N=1 from the backup, so one lost disk loses keys; after the restore, run: kv bucket set ${name} --n ${Math.min(members, 3)}`
@@ -196,28 +234,20 @@ function changeOfEmpty(backedUp: Bucket, { present, members, deferredTtlSeconds 
 }
 
 /** A bucket with keys keeps its own properties. */
-function changeOfUsed(
-  { ttlSeconds, changes, quotaBytes }: Bucket,
-  present: Bucket,
-  {
-    deferredTtlSeconds,
-    deferredQuotaBytes,
-  }: Pick<Change, "deferredTtlSeconds" | "deferredQuotaBytes">,
-): Change {
-  const hasSameTtl = (deferredTtlSeconds ?? present.ttlSeconds) === ttlSeconds;
+function changeOfUsed(backedUp: Bucket, present: Bucket, deferred: BucketSettings): Change {
+  const { ttlSeconds, changes, quotaBytes } = backedUp;
+  const restored = { ...present, ...deferred };
   const hasSameChanges = (present.changes === "on") === (changes === "on");
-  const hasSameQuota = (deferredQuotaBytes ?? present.quotaBytes) === quotaBytes;
   const flags = [
-    ...(hasSameQuota ? [] : [`--quota-bytes ${quotaBytes ?? "none"}`]),
-    ...(hasSameTtl ? [] : [`--ttl-seconds ${ttlSeconds ?? "none"}`]),
+    ...(restored.quotaBytes === quotaBytes ? [] : [`--quota-bytes ${quotaBytes ?? "none"}`]),
+    ...(restored.ttlSeconds === ttlSeconds ? [] : [`--ttl-seconds ${ttlSeconds ?? "none"}`]),
     ...(hasSameChanges ? [] : [`--changes ${changes}`]),
   ];
   const advice = `kv bucket set ${present.name} ${flags.join(" ")}`;
   return {
     before: undefined,
-    deferredQuotaBytes,
-    deferredTtlSeconds,
-    hasFewerCopies: false,
+    deferred,
+    differences: differencesOf(backedUp, restored, ["partitionSegments"]),
     expires: present.ttlSeconds !== null,
     readQuorum: completeReadQuorum(present),
     warning:
@@ -225,48 +255,6 @@ function changeOfUsed(
         ? undefined
         : `bucket '${present.name}' has keys, so it keeps its properties, which differ from the backup's; to use those, run this after the restore: ${advice}`,
   };
-}
-
-/** Creates the missing buckets, and sets the properties that come before the keys. */
-export async function prepareBuckets(
-  plans: readonly BucketPlan[],
-  client: Pick<KvClient, "admin">,
-  { signal, onWarning }: { signal: AbortSignal; onWarning: (text: string) => Promise<void> },
-): Promise<void> {
-  const options = { timeoutMs: CHANGE_MS_MAX, signal };
-  for (const { name, before, warning, placementWarning } of plans) {
-    if (placementWarning !== undefined) await onWarning(placementWarning);
-    if (warning !== undefined) await onWarning(warning);
-    if (before === undefined) continue;
-    try {
-      await client.admin.putBucket(name, before, options);
-    } catch (error) {
-      // The nodes run an older release, or the upgrade is not finalised: retry without the change feed.
-      const { changes, deletesKeptSeconds: _kept, ...others } = before;
-      if (changes === undefined) throw error;
-      if (!hasCode(error, "upgrade-incomplete", "bucket-property-invalid")) throw error;
-      await client.admin.putBucket(name, others, options);
-      await onWarning(`bucket '${name}' has no change feed in this cluster: ${error.message}`);
-    }
-  }
-}
-
-/** Sets the TTLs and quotas that had to wait for the keys. */
-export async function finishBuckets(
-  plans: readonly BucketPlan[],
-  client: Pick<KvClient, "admin">,
-  { signal, onWarning }: Parameters<typeof prepareBuckets>[2],
-): Promise<void> {
-  const options = { timeoutMs: CHANGE_MS_MAX, signal };
-  for (const { name, deferredTtlSeconds: ttlSeconds, deferredQuotaBytes: quotaBytes } of plans) {
-    if (ttlSeconds !== undefined) await client.admin.putBucket(name, { ttlSeconds }, options);
-    try {
-      if (quotaBytes !== undefined) await client.admin.putBucket(name, { quotaBytes }, options);
-    } catch (error) {
-      if (!hasCode(error, "upgrade-incomplete", "bucket-property-invalid")) throw error;
-      await onWarning(`bucket '${name}' has no quota in this cluster: ${error.message}`);
-    }
-  }
 }
 
 /** Whether every value in the bucket came from a restore. Stops at the first that a client wrote. */

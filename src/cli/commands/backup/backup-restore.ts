@@ -3,13 +3,9 @@ import { Chain } from "../../backup/chain.ts";
 import { consistencyText } from "../../backup/consistent.ts";
 import { warnOfTransactions } from "../../backup/transactions/verdict.ts";
 import { LatestRows } from "../../backup/latest-rows.ts";
-import {
-  finishBuckets,
-  planBuckets,
-  prepareBuckets,
-  type BucketPlan,
-} from "../../backup/restore/restore-buckets.ts";
+import { planBuckets, type BucketPlan } from "../../backup/restore/restore-buckets.ts";
 import { previewDeletes, restoreKeys, type KeysFlags } from "../../backup/restore/restore-keys.ts";
+import { setProperties } from "../../backup/restore/set-properties.ts";
 import { SourceHistory } from "../../backup/restore/source-history.ts";
 import { lostClusterBackup, useOf } from "../../backup/folder.ts";
 import { clusterOf, type BucketCopy, type Manifest } from "../../backup/manifest.ts";
@@ -51,7 +47,10 @@ export function addBackupRestore(group: KvCommand, shell: Shell): void {
       "--ignore-identity",
       "with --apply-deletes: also keys restored from another cluster with the same id",
     )
-    .option("--include-leases", "also restore locks, and let --existing replace overwrite held ones")
+    .option(
+      "--include-leases",
+      "also restore locks, and let --existing replace overwrite held ones",
+    )
     .option("--only <BUCKET>", "restore only this bucket")
     .option("--as <NAME>", "with --only: restore it under this name")
     .option("--from <PART>", "resume an interrupted restore at this part", wholeNumber, 1)
@@ -142,6 +141,7 @@ async function restore(
   if (flags.dryRun === true) {
     const deletes = flags.applyDeletes === true ? await previewDeletes(job, modules) : undefined;
     await reportPlans({ plans, rows, deletes }, output);
+    await warnOfProperties(plans, output);
     return await end();
   }
   checkExisting(plans, flags);
@@ -150,15 +150,19 @@ async function restore(
   await noteConsistency({ manifest: chain.last.manifest, plans }, output);
   const ofMirror = mirrorWarning(copies);
   if (ofMirror !== undefined) await onWarning(ofMirror);
-  await prepareBuckets(plans, client, { signal, onWarning });
-  const fewer = plans.filter(({ hasFewerCopies }) => hasFewerCopies).map(({ name }) => `'${name}'`);
-  if (fewer.length > 0) {
-    await output.note(`keys have fewer copies here than in the backup: ${fewer.join(", ")}`);
-  }
+  await warnOfProperties(plans, output);
+  for (const { name, before } of plans)
+    await setProperties({ name, settings: before }, client, { signal, onWarning });
   const exitCode = await restoreKeys(job, modules);
   if (exitCode !== EXIT.ok) return exitCode;
-  await finishBuckets(plans, client, { signal, onWarning });
+  for (const { name, deferred } of plans)
+    await setProperties({ name, settings: deferred }, client, { signal, onWarning });
   return await end();
+}
+
+async function warnOfProperties(plans: readonly BucketPlan[], output: Output): Promise<void> {
+  for (const text of plans.flatMap(({ differences, warning }) => differences.concat(warning ?? [])))
+    await output.warn(text);
 }
 
 /** @throws CliError if the restore would overwrite or delete keys with whichever of two clusters was backed up last */

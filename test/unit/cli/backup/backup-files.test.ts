@@ -16,6 +16,8 @@ import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import { backUpTo } from "./back-up.ts";
 import { FakeBucket, textIn } from "./fake-bucket.ts";
 import { planBuckets } from "../../../../src/cli/backup/restore/restore-buckets.ts";
+import { setProperties } from "../../../../src/cli/backup/restore/set-properties.ts";
+import { KvError } from "../../../../src/core/errors.ts";
 
 const SIGNAL = new AbortController().signal;
 let folder = "";
@@ -228,4 +230,42 @@ test("a restore warns if a new bucket gets N=1 in a larger cluster", async () =>
     options as never,
   );
   expect(plan?.warning).toContain("kv bucket set copy --n 3");
+});
+
+test.for([
+  { mode: "siblings", last: "member", n: 7 },
+  { mode: "lww", last: "member", n: 8 },
+  { mode: "lww", last: "joining", n: 7 },
+  { mode: "lww", last: "leaving", n: 7 },
+])("a $mode bucket with N=8 gets N=$n if the eighth node is $last", async ({ mode, last, n }) => {
+  const { properties } = new FakeBucket("carts", "off", { mode, n: 8, r: 4, w: 4 });
+  const members = [...Array.from({ length: 7 }, () => "member"), last].map((state) => ({ state }));
+  const admin = {
+    buckets: async () => ({ buckets: [], removed: [] }),
+    members: async () => ({ members }),
+  };
+  const options = { nameOf: () => "copy", cluster: { clusterId: "c" } };
+  const copies = [{ properties, isWhole: true, rows: 0 }];
+  const [plan] = await planBuckets({ admin } as never, copies, options as never);
+  expect([plan?.before?.n, plan?.differences.length]).toEqual([n, 8 - n]);
+});
+
+test("a restore sets the properties that the cluster accepts, and warns of each other one", async () => {
+  const [stored, warnings] = [{}, [] as string[]];
+  const putBucket = async (_: string, some: object): Promise<unknown> => {
+    if ("partitionSegments" in some || "changes" in some)
+      throw new KvError("upgrade-incomplete", "not yet");
+    return Object.assign(stored, some);
+  };
+  const accepted = { mode: "lww", n: 3, r: 1, w: 3, ttlSeconds: 60 };
+  await setProperties(
+    { name: "b", settings: { ...accepted, partitionSegments: 2, changes: "on" } },
+    { admin: { putBucket } } as never,
+    { signal: new AbortController().signal, onWarning: async (text) => void warnings.push(text) },
+  );
+  expect(stored).toEqual(accepted);
+  expect(warnings).toEqual([
+    "bucket 'b' has no partition keys in this cluster: not yet",
+    "bucket 'b' has no change feed in this cluster: not yet",
+  ]);
 });
