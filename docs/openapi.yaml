@@ -1705,6 +1705,77 @@ paths:
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
         "503": { $ref: "#/components/responses/Problem503" }
+  /v1/pause/changes:
+    parameters:
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+      - $ref: "#/components/parameters/Timeout"
+    post:
+      operationId: readInPause
+      tags: [operators]
+      summary: Pause, read what a backup still lacks, and resume
+      description: |
+        Requires the role `operator`. With `cursor` and `buckets`, it pauses only transactions, and reads the keys that
+        `/v1/pause/keys` would report. With `since`, it pauses as `/v1/pause` does, and reads change feeds until they are idle.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                cursor: { type: string, description: From `/v1/pause/keys` or this route. }
+                buckets: { type: array, items: { type: string } }
+                since:
+                  type: object
+                  additionalProperties: { type: string }
+                  description: Change feed cursors, by bucket.
+            example: { since: {} }
+      responses:
+        "200":
+          description: The changes, and the other fields of the last round
+          headers:
+            KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+            Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+            traceparent: { $ref: "#/components/headers/traceparent" }
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [changes]
+                additionalProperties: false
+                properties:
+                  changes:
+                    type: array
+                    items:
+                      { type: object, required: [bucket], properties: { bucket: { type: string } } }
+                    description: As in a change feed with values. Later changes of a key replace earlier ones.
+                  cursor: { type: string }
+                  keys:
+                    {
+                      type: array,
+                      items: { type: object },
+                      description: The reported keys that were not read.,
+                    }
+                  uncovered: { type: array, items: { type: string } }
+                  at: { type: string, format: date-time }
+                  buckets: { type: array, items: { type: string } }
+                  since: { type: object, additionalProperties: { type: string } }
+                  busy: { type: string, description: A bucket that kept changing. }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "410": { $ref: "#/components/responses/Problem410" }
+        "413": { $ref: "#/components/responses/Problem413" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
   /v1/mirrors:
     parameters:
       - $ref: "#/components/parameters/MirrorTimeout"
@@ -3322,7 +3393,8 @@ components:
           description: For put and increment. Required for touch, where null removes the TTL.
           oneOf: [{ $ref: "#/components/schemas/Ttl" }, { type: "null" }]
         keepTtl: { type: boolean, description: For put. As the parameter of a PUT. }
-        expiresBy: { type: integer, format: int64, description: For put. As the parameter of a PUT. }
+        expiresBy:
+          { type: integer, format: int64, description: For put. As the parameter of a PUT. }
         restoreStart: { type: integer, format: int64 }
         lease: { type: boolean, description: For put. Nodes before 0.8.0 reject the operation. }
         by: { $ref: "#/components/schemas/Counter", description: For increment. Default 1. }

@@ -197,13 +197,16 @@ export interface NodeView {
   bucket(name: BucketName): BucketProperties | undefined;
 }
 
+/** What a pause holds back: all writes to `strong` buckets, or only new transactions. */
+export type PauseScope = "writes" | "transactions";
+
 export interface Pauses {
   /**
    * Pauses writes to `strong` buckets for at most a second, and ends the transactions in flight. A member may miss the
    * pause, so only the second part is guaranteed.
    * @throws KvError `members-missing`, `upgrade-incomplete`
    */
-  pause(): Promise<Paused>;
+  pause(scope?: PauseScope): Promise<Paused>;
   /** Ends the pause early. @throws KvError `upgrade-incomplete` */
   resume(): Promise<void>;
   /** Makes the members log the keys that transactions use, and ends those in flight. @param id unique */

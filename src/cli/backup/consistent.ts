@@ -21,7 +21,7 @@ export const ROUNDS_MAX = 8;
 /** The members refuse a new pause for as long as the last one took. */
 export const BETWEEN_PAUSES_MS = 1_000;
 
-export interface ConsistentModules extends Pick<PauseClient, "pause" | "resume"> {
+export interface ConsistentModules extends Pick<PauseClient, "feedsInPause" | "pause" | "resume"> {
   readonly sleep: (ms: number) => Promise<void>;
 }
 
@@ -81,16 +81,60 @@ export async function copyConsistently(
 /** @returns text that says why the copies are not consistent yet */
 async function inPause(copies: Copies, modules: ConsistentModules): Promise<Consistency | string> {
   try {
+    return (await roundsAtNode(copies, modules)) ?? (await roundsHere(copies, modules));
+  } catch (error) {
+    if (error instanceof KvError) return error.message;
+    throw error;
+  }
+}
+
+/** @returns undefined if the node's release cannot run them */
+async function roundsAtNode(
+  copies: Copies,
+  modules: ConsistentModules,
+): Promise<Consistency | string | undefined> {
+  const cursors = copies.copies.flatMap(({ properties: { name, mode } }) => {
+    const cursor = copies.copierOf(name)?.copied.cursor;
+    return mode === "strong" && cursor !== undefined ? [[name, cursor] as const] : [];
+  });
+  const read = await modules.feedsInPause(Object.fromEntries(cursors));
+  if (read === undefined) return undefined;
+  for (const [name] of cursors)
+    await copies
+      .copierOf(name)
+      ?.append({ changes: read.changes.get(name) ?? [], cursor: read.since[name] });
+  const buckets = read.buckets.filter((bucket) => !copies.omitted.has(bucket));
+  const busy = read.busy && `bucket '${read.busy}' kept changing`;
+  return mismatchOf(copies, buckets) ?? busy ?? { at: read.at, buckets };
+}
+
+/** @returns why the copies are not those of the paused buckets */
+function mismatchOf(copies: Copies, buckets: readonly string[]): string | undefined {
+  for (const name of buckets) {
+    const copier = copies.copierOf(name);
+    if (copier === undefined) return "a strong bucket was created";
+    if (copier.copied.cursor === undefined)
+      return `bucket '${name}' had no change feed when it was copied`;
+  }
+  // Its copy could lack a transaction that the other buckets have. The next catch-up leaves it out.
+  const isRemoved = ({ name, mode }: Bucket): boolean =>
+    mode === "strong" && !buckets.includes(name) && !copies.mirrors.has(name);
+  return copies.copies.some(({ properties }) => isRemoved(properties))
+    ? "a strong bucket was removed"
+    : undefined;
+}
+
+async function roundsHere(
+  copies: Copies,
+  modules: ConsistentModules,
+): Promise<Consistency | string> {
+  try {
     for (let rounds = 1; ; rounds++) {
       const { at, buckets: paused, clockErrorMs } = await modules.pause();
       const buckets = paused.filter((bucket) => !copies.omitted.has(bucket));
+      const mismatch = mismatchOf(copies, buckets);
+      if (mismatch !== undefined) return mismatch;
       const copiers = buckets.flatMap((bucket) => copies.copierOf(bucket) ?? []);
-      if (copiers.length < buckets.length) return "a strong bucket was created";
-      // Its copy could lack a transaction that the other buckets have. The next catch-up leaves it out.
-      const isRemoved = ({ name, mode }: Bucket): boolean =>
-        mode === "strong" && !buckets.includes(name) && !copies.mirrors.has(name);
-      if (copies.copies.some(({ properties }) => isRemoved(properties)))
-        return "a strong bucket was removed";
       const isOld = ({ lastModified }: Change): boolean =>
         lastModified !== undefined && Date.parse(lastModified) < Date.parse(at) - clockErrorMs;
       const pages = await Promise.all(
@@ -101,9 +145,6 @@ async function inPause(copies: Copies, modules: ConsistentModules): Promise<Cons
       if (busy < 0) return { at, buckets };
       if (rounds === ROUNDS_MAX) return `bucket '${buckets[busy]}' kept changing`;
     }
-  } catch (error) {
-    if (error instanceof KvError) return error.message;
-    throw error;
   } finally {
     // The pause also ends by itself.
     await modules.resume().catch(() => undefined);

@@ -116,7 +116,14 @@ export class BucketCopier {
     return this.#modules.client.changesPage(name, { since, values: true, ...this.#limits() });
   }
 
-  async append({ changes, cursor }: ChangesPage<ChangedValue>): Promise<void> {
+  /** Without a cursor it stays, so the next increment repeats the changes. */
+  async append({
+    changes,
+    cursor = this.#cursor,
+  }: {
+    readonly changes: readonly ChangedValue[];
+    readonly cursor?: string | undefined;
+  }): Promise<void> {
     await this.#modules.writer.begin({ bucket: this.#bucket.name, isNews: true });
     for (const change of changes) await this.#add(change.key, this.#contentsOf(change));
     this.#cursor = cursor;

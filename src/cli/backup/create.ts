@@ -146,7 +146,7 @@ class Copying {
     });
   }
 
-  get #strong(): readonly string[] {
+  get strong(): readonly string[] {
     return this.#buckets
       .filter(({ name, mode }) => mode === "strong" && this.#copiers.has(name))
       .map(({ name }) => name);
@@ -171,7 +171,7 @@ class Copying {
   /** To be called last. @returns undefined if there is nothing to complete */
   async completeTransactions(): Promise<TransactionVerdict | undefined> {
     const { tracker, transactions } = this.#modules;
-    if (tracker === undefined || transactions === undefined || this.#strong.length === 0)
+    if (tracker === undefined || transactions === undefined || this.strong.length === 0)
       return undefined;
     this.#isCompleting = true;
     const reason =
@@ -212,7 +212,7 @@ class Copying {
       ({ name, mode }) => mode === "strong" && this.omitted.has(name),
     );
     if (lacking !== undefined) return `it lacks their writes to '${lacking.name}'`;
-    const target = this.#strong.find((name) => this.mirrors.get(name)?.role === "target");
+    const target = this.strong.find((name) => this.mirrors.get(name)?.role === "target");
     return (
       target &&
       `'${target}' is a mirror's target, which receives each key separately; take the backup at the source`

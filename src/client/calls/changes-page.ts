@@ -88,10 +88,23 @@ function onlyChange(change: Change): Change {
   return change;
 }
 
-function changedValue(change: Change, fields: Fields): ChangedValue | undefined {
+export function changedValue(change: Change, fields: Fields): ChangedValue | undefined {
   const isAbsent = change.deleted || change.expired;
   const contents = isAbsent ? readable<AbsentContents>({ kind: "absent" }) : contentsIn(fields);
   return contents && Object.assign(contents, change);
+}
+
+/** @returns undefined if the item is malformed */
+export function changeOf<Item>(
+  item: unknown,
+  itemOf: (change: Change, fields: Fields) => Item,
+): Item | undefined {
+  const [key, fields] = [keyOf(item), fieldsOf(item)];
+  if (key === undefined || fields === undefined) return undefined;
+  const [deleted, expired] = [fields.get("deleted") === true, fields.get("expired") === true];
+  const text = (name: string): string | undefined => textIn(fields, name);
+  const [etag, writeId, lastModified] = [text("etag"), text("writeId"), text("lastModified")];
+  return itemOf({ key, etag, writeId, lastModified, deleted, expired }, fields);
 }
 
 function interpretPage(
@@ -101,14 +114,7 @@ function interpretPage(
   const page = response.status === 200 ? jsonObject(response.body) : undefined;
   const [items, cursor] = [page?.get("changes"), page?.get("cursor")];
   if (!Array.isArray(items) || typeof cursor !== "string") return refusalOf(response);
-  const changes = items.map((item) => {
-    const [key, fields] = [keyOf(item), fieldsOf(item)];
-    if (key === undefined || fields === undefined) return undefined;
-    const [deleted, expired] = [fields.get("deleted") === true, fields.get("expired") === true];
-    const text = (name: string): string | undefined => textIn(fields, name);
-    const [etag, writeId, lastModified] = [text("etag"), text("writeId"), text("lastModified")];
-    return itemOf({ key, etag, writeId, lastModified, deleted, expired }, fields);
-  });
+  const changes = items.map((item) => changeOf(item, itemOf));
   const known = changes.filter((change) => change !== undefined);
   // Skipping a malformed change would leave an unnoticed gap in the feed.
   if (known.length < changes.length) return refusalOf(response);

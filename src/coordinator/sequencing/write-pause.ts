@@ -4,6 +4,7 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { SequencerRequest } from "../../core/messages/sequencer.ts";
 import { bucketOfRecordKey } from "../../core/record-key.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
+import type { PauseScope } from "../../ports/node-view.ts";
 import type { Deadline } from "../rounds/deadline.ts";
 
 /** Half of the default request timeout, so that a write that is held back does not time out. */
@@ -35,6 +36,7 @@ export class WritePause {
   /** The start and the end of the latest pause. */
   #pauseBegunAt = 0;
   #pauseEndsAt = 0;
+  #holdsPlainWrites = true;
 
   constructor(clock: Clock, clusterConfig: () => ClusterConfig) {
     this.#clock = clock;
@@ -46,8 +48,11 @@ export class WritePause {
    * repeated calls cannot stop writes for more than half of the time.
    * @returns whether a new pause has begun
    */
-  start(): boolean {
+  start(scope: PauseScope = "writes"): boolean {
     const now = this.#clock.now();
+    // Of two backups that share a pause, the one that needs more decides.
+    this.#holdsPlainWrites =
+      scope === "writes" || (now < this.#pauseEndsAt && this.#holdsPlainWrites);
     const lastPauseMs = this.#pauseEndsAt - this.#pauseBegunAt;
     if (now < this.#pauseEndsAt + lastPauseMs) return false;
     this.#pauseBegunAt = now;
@@ -93,6 +98,7 @@ export class WritePause {
   #pausedUntil({ action, key, step, ttlSeconds }: SequencerRequest): Instant {
     if (step !== undefined)
       return step.kind === "lock" && step.primary === undefined ? this.#pauseEndsAt : 0;
+    if (!this.#holdsPlainWrites) return 0;
     const bucket = this.#clusterConfig().buckets.get(bucketOfRecordKey(key));
     if (action !== "write" || bucket?.mode !== "strong") return 0;
     // The share counts from the start of the pause, because a write that is held arrives again after each short wait.

@@ -1,8 +1,10 @@
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
+import { FakeNode } from "../../support/fakes/fake-node.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { kv, waitFor } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { forwardRequest } from "./hanging-proxy.ts";
 import { untilFinalised } from "./until-final.ts";
 
 const BUCKETS = ["checking", "savings"] as const;
@@ -31,9 +33,16 @@ test.for([
     });
     await waitFor("some transfers", async () => load.transfers > 30 || undefined);
     const folder = temporaryFolder();
-    const created = await kv(["backup", "create", folder, ...flags, "-e", source.urls.join()]);
+    await using proxy = await FakeNode.open((request) =>
+      forwardRequest(request, source.urls[0] ?? ""),
+    );
+    const created = await kv(["backup", "create", folder, ...flags, "-e", proxy.url]);
     load.isStopped = true;
     await Promise.all(clients);
+    // No pause outlasts the request that began it.
+    expect(proxy.requests.map(({ method, path }) => `${method} ${path}`)).not.toContain(
+      "POST /v1/pause",
+    );
     expect(created.stderr).toMatch(
       kind === "default"
         ? /whole transactions only/

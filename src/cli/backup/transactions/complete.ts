@@ -18,7 +18,7 @@ import {
   ROUNDS_MAX,
   type ConsistentModules,
 } from "../consistent.ts";
-import type { ReadKey } from "../copy-bucket.ts";
+import type { BucketCopier, ReadKey } from "../copy-bucket.ts";
 import type { PauseClient } from "../pause-client.ts";
 import type { KeyTracker, Obstacle, TrackedKeys } from "./key-tracker.ts";
 
@@ -28,7 +28,7 @@ const FEW_KEYS = 200;
 const FAILED_ROUNDS_MAX = 3;
 
 export interface TransactionModules
-  extends ConsistentModules, Pick<PauseClient, "tryPause" | "usedKeys"> {
+  extends ConsistentModules, Pick<PauseClient, "keysInPause" | "tryPause" | "usedKeys"> {
   readonly read: ReadKey;
   /** False if the cluster has not finalised a release with transactions. */
   readonly areAvailable: () => Promise<boolean>;
@@ -37,6 +37,9 @@ export interface TransactionModules
 interface Copies {
   /** By the names of the buckets that a partial backup lacks. */
   readonly omitted: ReadonlyMap<string, unknown>;
+  /** The names of the `strong` buckets that have a copy. */
+  readonly strong: readonly string[];
+  copierOf(bucket: string): BucketCopier | undefined;
   reread(keys: TrackedKeys, read: ReadKey): Promise<void>;
   /** Brings the `strong` buckets up to date. */
   recopy(): Promise<void>;
@@ -85,6 +88,14 @@ async function settle(copies: Copies, modules: Modules): Promise<Obstacle | unde
 }
 
 async function inPause(copies: Copies, modules: Modules): Promise<number | Obstacle> {
+  const read = await modules.tracker.pollInPause(copies.strong);
+  if (read === undefined) return inPauseFromHere(copies, modules);
+  for (const [name, changes] of read.changes) await copies.copierOf(name)?.append({ changes });
+  return rereadReported(copies, modules);
+}
+
+/** For nodes before 0.10.0. The pause lasts several round trips to them. */
+async function inPauseFromHere(copies: Copies, modules: Modules): Promise<number | Obstacle> {
   let isDrained = true;
   try {
     return await rounds(0, async () => {
@@ -109,8 +120,15 @@ async function rounds(
 }
 
 /** @returns the number of keys that had to be read again */
-async function round(copies: Copies, { read, tracker }: Modules): Promise<number | Obstacle> {
-  await tracker.poll();
+async function round(copies: Copies, modules: Modules): Promise<number | Obstacle> {
+  await modules.tracker.poll();
+  return rereadReported(copies, modules);
+}
+
+async function rereadReported(
+  copies: Copies,
+  { read, tracker }: Modules,
+): Promise<number | Obstacle> {
   const obstacle = tracker.obstacle(copies.omitted);
   if (obstacle !== undefined) return obstacle;
   const keys = new Map([...tracker.take()].filter(([name]) => !copies.omitted.has(name)));

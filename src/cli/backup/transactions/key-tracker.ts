@@ -1,5 +1,5 @@
 import { hasCode, KvError } from "../../../core/errors.ts";
-import type { PauseClient } from "../pause-client.ts";
+import type { PauseClient, PausedChanges, UsedKeysPage } from "../pause-client.ts";
 
 const POLL_MS = 500;
 /** About a million short keys. */
@@ -17,7 +17,7 @@ export type TrackedKeys = ReadonlyMap<string, ReadonlySet<string>>;
 
 /** Collects the keys that transactions use from `start` on. It polls in the background, because the members' logs are short. */
 export class KeyTracker implements AsyncDisposable {
-  readonly #client: Pick<PauseClient, "usedKeys">;
+  readonly #client: Pick<PauseClient, "keysInPause" | "usedKeys">;
   #cursor: string | undefined;
   #keys = new Map<string, Set<string>>();
   #bytes = 0;
@@ -29,7 +29,7 @@ export class KeyTracker implements AsyncDisposable {
   #timer: NodeJS.Timeout | undefined;
   #polling: Promise<void> | undefined;
 
-  constructor(client: Pick<PauseClient, "usedKeys">) {
+  constructor(client: Pick<PauseClient, "keysInPause" | "usedKeys">) {
     this.#client = client;
   }
 
@@ -57,6 +57,24 @@ export class KeyTracker implements AsyncDisposable {
     if (this.#cursor !== undefined) await this.#request();
   }
 
+  /**
+   * Like `poll`, but the node reads the keys of these buckets, in a pause.
+   * @returns what the caller must add to its copies; undefined if the node's release cannot do that
+   */
+  async pollInPause(buckets: readonly string[]): Promise<PausedChanges | undefined> {
+    try {
+      const page =
+        this.#cursor === undefined
+          ? undefined
+          : await this.#client.keysInPause(this.#cursor, buckets);
+      if (page !== undefined) this.#add(page);
+      return page;
+    } catch (error) {
+      this.#failure = obstacleOf(error);
+      return { changes: new Map() };
+    }
+  }
+
   /** The keys that were reported since the last call. */
   take(): TrackedKeys {
     const keys = this.#keys;
@@ -80,19 +98,22 @@ export class KeyTracker implements AsyncDisposable {
 
   async #request(): Promise<void> {
     try {
-      const { cursor, keys, uncovered } = await this.#client.usedKeys(this.#cursor);
-      for (const { bucket, key64 } of keys) {
-        const ofBucket = this.#keys.get(bucket) ?? new Set();
-        if (!ofBucket.has(key64)) this.#bytes += key64.length + KEY_OVERHEAD_BYTES;
-        this.#keys.set(bucket, ofBucket.add(key64));
-      }
-      const isFull = this.#bytes > KEY_BYTES_MAX;
-      this.#cursor = isFull ? undefined : cursor;
-      this.#uncovered = uncovered;
-      this.#failure = isFull ? TOO_MANY : undefined;
+      this.#add(await this.#client.usedKeys(this.#cursor));
     } catch (error) {
       this.#failure = obstacleOf(error);
     }
+  }
+
+  #add({ cursor, keys, uncovered }: UsedKeysPage): void {
+    for (const { bucket, key64 } of keys) {
+      const ofBucket = this.#keys.get(bucket) ?? new Set();
+      if (!ofBucket.has(key64)) this.#bytes += key64.length + KEY_OVERHEAD_BYTES;
+      this.#keys.set(bucket, ofBucket.add(key64));
+    }
+    const isFull = this.#bytes > KEY_BYTES_MAX;
+    this.#cursor = isFull ? undefined : cursor;
+    this.#uncovered = uncovered;
+    this.#failure = isFull ? TOO_MANY : undefined;
   }
 }
 

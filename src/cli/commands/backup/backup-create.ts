@@ -82,7 +82,7 @@ const DESCRIPTION = `Writes the buckets that you may read to a new compressed fi
 name. Exit code 9: the backup is partial because a bucket was unavailable, or
 one that --since needs is damaged.
 
-To keep transactions whole, it may pause strong writes for up to a second at a
+To keep transactions whole, it may pause new ones, for up to a second at a
 time. That needs the role operator, and a node rather than a proxy in -e.
 
 --since and --consistent need buckets with changes=on. Keep an incremental
@@ -130,7 +130,10 @@ async function create(
   const onRow = (): void => progress.row({ end: (rows += 1) });
   const onNote = (text: string) => progress.print(() => output.note(text));
   let omitsLeases = false;
-  const leases = { includeLeases: flags.includeLeases, onLeaseOmitted: () => void (omitsLeases = true) };
+  const leases = {
+    includeLeases: flags.includeLeases,
+    onLeaseOmitted: () => void (omitsLeases = true),
+  };
   try {
     const tokenFloor = () => tokenFloorOf({ client, endpoints, signal });
     const mirrors = () => mirrorsOf(client, status, signal);
@@ -150,7 +153,8 @@ async function create(
     await sink.commit(written);
     progress.close();
     await report(made, { file: written, rowsPerSecond: progress.rowsPerSecond(), output });
-    if (omitsLeases) await output.note("held locks and other leases are left out; --include-leases copies them");
+    if (omitsLeases)
+      await output.note("held locks and other leases are left out; --include-leases copies them");
     if (isInFolder) await prunePartial(made, path).catch(warnOfPruning);
     return await reportOmitted({ path: written, manifest: made }, output);
   } catch (error) {
@@ -174,6 +178,8 @@ function pauseOf(
   const hasTransactions = ({ upgrade }: ClusterStatus): boolean =>
     !isEarlier(upgrade?.final ?? "0.0.0", FEATURES.transactions.since);
   return {
+    feedsInPause: (since) => pauses.feedsInPause(since),
+    keysInPause: (cursor, buckets) => pauses.keysInPause(cursor, buckets),
     pause: () => pauses.pause(),
     tryPause: () => pauses.tryPause(),
     resume: () => pauses.resume(),

@@ -6,11 +6,15 @@ import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { parseConfigRequest, readJson, changeConfig } from "./config-request.ts";
 import { respondJson } from "./node-routes.ts";
 import { randomBytes } from "node:crypto";
-import { IDENTITY_BYTES } from "../../../core/ids.ts";
+import { IDENTITY_BYTES, parseBucketName } from "../../../core/ids.ts";
 import { finaliseChange, FIRST_FINAL_RELEASE, isFinal } from "../../../core/layout/finalisation.ts";
 import { bucketOfRecordKey, keyOfRecordKey } from "../../../core/record-key.ts";
 import { isEarlier, isRelease } from "../../../core/releases/release.ts";
 import { upgradeJson } from "../response/cluster-json.ts";
+import type { UsedKeys } from "../../../ports/node-view.ts";
+import { changeJson } from "../response/change-json.ts";
+import { listBody } from "../response/list-body.ts";
+import { PausedReads } from "./paused-reads.ts";
 import type { RouteModules } from "./route.ts";
 
 // Operators' routes for cluster-wide maintenance: repair, compaction, the write pause for backups, and finalising an
@@ -59,11 +63,51 @@ export async function handleUsedKeys(exchange: Exchange, { view }: RouteModules)
   const used = await (typeof cursor === "string"
     ? view.writePause.usedKeys(cursor)
     : view.writePause.trackKeys(base64url(randomBytes(LOG_ID_BYTES))));
+  respondJson(exchange, usedKeysJson(used));
+}
+
+/** Room for a change feed cursor of each bucket. */
+const CURSORS_BYTES_MAX = 4 * 1024 * 1024;
+
+/** `POST /v1/pause/changes` pauses, reads what a backup still lacks, and resumes. */
+export async function handlePausedReads(exchange: Exchange, modules: RouteModules): Promise<void> {
+  const { access, request, requestId, traceparent, span, user } = exchange;
+  access.authorize({ role: "operator" });
+  parseConfigRequest(exchange);
+  rejectConditionalHeaders(request, "write");
+  const fields = fieldsOf(await readJson(exchange, "request-invalid", CURSORS_BYTES_MAX));
+  const [cursor, names] = [fields?.get("cursor"), fields?.get("buckets")];
+  const since = [...(fieldsOf(fields?.get("since")) ?? [])];
+  const isOfKeys = fields?.size === 2 && typeof cursor === "string" && Array.isArray(names);
+  const texts: readonly unknown[] = isOfKeys ? names : since.map(([, text]) => text);
+  const isOfFeeds = fields?.size === 1 && fieldsOf(fields.get("since")) !== undefined;
+  if (!(isOfKeys || isOfFeeds) || !texts.every((text) => typeof text === "string"))
+    throw new KvError("request-invalid", "the body has either cursor and buckets, or since");
+  const cursors = new Map(since.map(([name, text]) => [parseBucketName(name), String(text)]));
+  const buckets = new Set(isOfKeys ? texts.map((name) => parseBucketName(name)) : cursors.keys());
+  for (const bucket of buckets) access.recheck({ role: "reader", bucket });
+  exchange.checkResponseBudget();
+  const reads = new PausedReads({ requestId, traceparent, span, user }, modules);
+  const feedsJson = async (): Promise<object> => {
+    const { atMs, ...last } = await reads.feeds(cursors);
+    return { ...last, at: new Date(atMs).toISOString(), since: Object.fromEntries(cursors) };
+  };
+  const end = isOfKeys ? usedKeysJson(await reads.usedKeys(cursor, buckets)) : await feedsJson();
+  const body = await listBody(
+    "changes",
+    reads.changes,
+    (change) => ({ bucket: change.bucket, ...changeJson(change, true) }),
+    end,
+  );
+  exchange.respond(200, ["Content-Type", "application/json", "Cache-Control", "no-store"], body);
+}
+
+function usedKeysJson(used: UsedKeys): object {
   const keys = used.keys.map((key) => ({
     bucket: bucketOfRecordKey(key),
     key64: base64url(keyOfRecordKey(key)),
   }));
-  respondJson(exchange, { ...used, keys });
+  return { ...used, keys };
 }
 
 /** `POST` starts the job. It needs an operator, and takes no options or conditional headers. */

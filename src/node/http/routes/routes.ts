@@ -20,6 +20,7 @@ import { handlePlan, handleTransferLimit } from "./plan-route.ts";
 import {
   handleCompaction,
   handlePause,
+  handlePausedReads,
   handleRepair,
   handleUpgrade,
   handleUsedKeys,
@@ -94,6 +95,7 @@ export const ROUTES: readonly Route[] = [
   { path: "/v1/compaction", methods: ["GET", "HEAD", "POST"], handle: handleCompaction },
   { path: "/v1/pause", methods: ["POST", "DELETE"], handle: handlePause },
   { path: "/v1/pause/keys", methods: ["POST"], handle: handleUsedKeys },
+  { path: "/v1/pause/changes", methods: ["POST"], handle: handlePausedReads },
   { path: "/livez", methods: READ, handle: livez, isOpen: true },
   { path: "/readyz", methods: READ, handle: readyz, isOpen: true },
   { path: "/metrics", methods: READ, handle: metrics },

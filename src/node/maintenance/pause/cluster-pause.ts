@@ -17,7 +17,7 @@ import { PARTITION_COUNT } from "../../../core/partition.ts";
 import { FEATURES, isKnownTo, type NodeInfo } from "../../../core/releases/features.ts";
 import { reasonText } from "../../../core/response.ts";
 import { keyOfText } from "../../../core/version/strong/intent.ts";
-import type { Paused, Pauses, UsedKeys } from "../../../ports/node-view.ts";
+import type { Paused, Pauses, PauseScope, UsedKeys } from "../../../ports/node-view.ts";
 import { requestPeer, type PeerRequestModules } from "../../cluster/request-peer.ts";
 import type { LogPage } from "../../replica/store/indexes/intent-log.ts";
 import { decodeMeta } from "../../replica/store/meta.ts";
@@ -61,7 +61,7 @@ export class ClusterPause implements Pauses {
     this.#modules = modules;
   }
 
-  async pause(): Promise<Paused> {
+  async pause(scope?: PauseScope): Promise<Paused> {
     const { clock, checkClock } = this.#modules;
     const config = await this.#finalConfig();
     // Throws if this node's clock is too far from the members', because `atMs` is reported as the time of the pause.
@@ -70,7 +70,7 @@ export class ClusterPause implements Pauses {
     const strong = [...config.buckets].filter(([, { mode }]) => mode === "strong");
     const buckets = strong.map(([, bucket]) => bucket);
     const isEnough = (responses: Responses): boolean => isQuorum(config, buckets, responses);
-    const responses = await this.#query({ action: "pause" }, isEnough);
+    const responses = await this.#query({ action: "pause", scope }, isEnough);
     if (!isEnough(responses)) {
       const detail = `too few replicas have ended their transactions: ${problemsOf(responses)}`;
       throw new KvError("members-missing", detail);

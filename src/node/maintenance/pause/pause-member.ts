@@ -6,6 +6,7 @@ import { parseJson } from "../../../core/messages/error.ts";
 import type { ReportBytes } from "../../../core/messages/report.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
 import type { ReplicaResponse } from "../../../core/response.ts";
+import type { PauseScope } from "../../../ports/node-view.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import { CHANGE_MS_MAX } from "../../cluster/config/config-changes.ts";
 import type { IntentRecovery } from "../repair/intent-recovery.ts";
@@ -21,10 +22,18 @@ export type PauseRequest =
   | { readonly action: "open-log"; readonly id: string }
   | { readonly action: "read-log"; readonly position: LogPosition };
 
-/** `drain` holds nothing back. */
+/** `drain` holds nothing back. Releases before 0.10.0 ignore `scope`, and hold back all writes. */
 type DrainRequest =
-  | { readonly action: "pause" | "resume" | "drain"; readonly bucket?: undefined }
-  | { readonly action: "close" | "reopen"; readonly bucket: BucketName };
+  | {
+      readonly action: "pause" | "resume" | "drain";
+      readonly bucket?: undefined;
+      readonly scope?: PauseScope | undefined;
+    }
+  | {
+      readonly action: "close" | "reopen";
+      readonly bucket: BucketName;
+      readonly scope?: undefined;
+    };
 
 /** The response, as JSON with a checksum. */
 export interface DrainState {
@@ -82,12 +91,15 @@ export class PauseMember {
     return { isDrained, partitions: hasMoved ? [] : inSync.filter(isInSync) };
   }
 
-  #updatePause({ action, bucket }: DrainRequest): void {
+  #updatePause({ action, bucket, scope }: DrainRequest): void {
     const { pause, telemetry } = this.#modules;
     switch (action) {
       case "pause":
-        if (pause.start())
-          telemetry.log.info({}, "writes to strong buckets are paused for a consistent backup");
+        if (pause.start(scope))
+          telemetry.log.info(
+            { scope },
+            "writes to strong buckets are paused for a consistent backup",
+          );
         break;
       case "drain":
         break;

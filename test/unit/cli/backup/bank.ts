@@ -6,6 +6,8 @@ import { createBackup, type CreateModules } from "../../../../src/cli/backup/cre
 import { LatestRows } from "../../../../src/cli/backup/latest-rows.ts";
 import type { TransactionVerdict } from "../../../../src/cli/backup/manifest.ts";
 import { openSink } from "../../../../src/cli/rows/sink.ts";
+import type { ChangedValue } from "../../../../src/client/client.ts";
+import { PausedReads } from "../../../../src/node/http/routes/paused-reads.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { msOfTimestamp } from "../../../../src/core/hlc.ts";
@@ -66,7 +68,8 @@ export function entryOf(
   return { key: utf8Text(key), lastModified, kind: content ? "value" : "absent", ...content };
 }
 
-export function modulesOf(cluster: VirtualCluster) {
+/** As from a node before 0.10.0, unless the rounds of a pause run `atNode`. */
+export function modulesOf(cluster: VirtualCluster, { atNode = false } = {}) {
   const node = cluster.node(1);
   let last: Promise<unknown> = Promise.resolve();
   const run = <T>(request: () => Promise<T>): Promise<T> => {
@@ -91,7 +94,24 @@ export function modulesOf(cluster: VirtualCluster) {
       return { ...page, changes: page.changes.map((change) => entryOf(change.key, change)) };
     },
   } as unknown as CreateModules["client"];
+  const inPause = async <T>(read: (reads: PausedReads) => Promise<T>) => {
+    const view = { writePause: node.writePause, clockOffsetMaxMs: 500 };
+    const reads = new PausedReads({}, { operations: node.operations, view });
+    const end = await run(() => read(reads));
+    const changes = new Map<string, ChangedValue[]>(
+      reads.changes.map(({ bucket }) => [bucket, []]),
+    );
+    for (const change of reads.changes)
+      changes.get(change.bucket)?.push(entryOf(change.key, change) as ChangedValue);
+    return { ...end, changes };
+  };
   const consistent: ConsistentModules = {
+    async feedsInPause(since) {
+      if (!atNode) return undefined;
+      const cursors = new Map(Object.entries(since) as [BucketName, string][]);
+      const { atMs, ...read } = await inPause((reads) => reads.feeds(cursors));
+      return { ...read, at: new Date(atMs).toISOString(), since: Object.fromEntries(cursors) };
+    },
     async pause() {
       const { atMs, buckets } = await run(() => node.writePause.pause());
       return { at: new Date(atMs).toISOString(), clockErrorMs: 1_000, buckets };
@@ -99,7 +119,7 @@ export function modulesOf(cluster: VirtualCluster) {
     resume: () => run(() => node.writePause.resume()),
     sleep: (ms) => cluster.time.advance(ms),
   };
-  return { client, consistent, run };
+  return { client, consistent, inPause, run };
 }
 
 export async function backUp(

@@ -7,7 +7,11 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { base64url, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
-import { bucketOfRecordKey, keyOfRecordKey } from "../../../../src/core/record-key.ts";
+import {
+  bucketOfRecordKey,
+  keyOfRecordKey,
+  type RecordKey,
+} from "../../../../src/core/record-key.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import type { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
@@ -32,14 +36,24 @@ beforeEach(() => {
   return () => vi.useRealTimers();
 });
 
+function keyJson(key: RecordKey): { bucket: string; key64: string } {
+  return { bucket: bucketOfRecordKey(key), key64: base64url(keyOfRecordKey(key)) };
+}
+
 /** @param between runs after each listing of the first bucket, and before that of the second */
 function ordinary(cluster: VirtualCluster, between?: (listing: number) => Promise<unknown>) {
-  const { client, consistent, run } = modulesOf(cluster);
+  const { client, consistent, inPause, run } = modulesOf(cluster);
   const node = cluster.node(1);
   const counts = { pauses: 0, listings: 0, starts: 0, readsSincePause: 0 };
   const transactions: TransactionModules = {
     ...consistent,
     areAvailable: async () => true,
+    async keysInPause(cursor, buckets) {
+      counts.pauses += 1;
+      const names = new Set(buckets.map((name) => parseBucketName(name)));
+      const read = await inPause((reads) => reads.usedKeys(cursor, names));
+      return { ...read, keys: read.keys.map(keyJson) };
+    },
     tryPause() {
       counts.pauses += 1;
       return consistent.pause().then(Boolean, () => false);
@@ -51,11 +65,7 @@ function ordinary(cluster: VirtualCluster, between?: (listing: number) => Promis
           ? writePause.trackKeys(`log${counts.starts++}`)
           : writePause.usedKeys(cursor),
       );
-      const keys = used.keys.map((key) => ({
-        bucket: bucketOfRecordKey(key),
-        key64: base64url(keyOfRecordKey(key)),
-      }));
-      return { ...used, keys };
+      return { ...used, keys: used.keys.map(keyJson) };
     },
     async read(bucket, key) {
       if (counts.pauses > 0) counts.readsSincePause += 1;
@@ -92,6 +102,48 @@ test.for([
     expect([await stop(), cluster.node(1).clusterConfig.version]).toEqual([[], version]);
   },
 );
+
+test.for(["ordinary", "consistent"])(
+  "a backup (%s) from 400 ms away is whole, and holds no transfer for a round trip",
+  async (kind) => {
+    const cluster = await openBank();
+    let slowestMs = 0;
+    const stop = keepBusy(cluster, async (number) => {
+      const begun = cluster.time.now();
+      await transfer(cluster.node(2), number);
+      slowestMs = Math.max(slowestMs, cluster.time.now() - begun);
+      await new Promise<void>((resolve) => cluster.node(2).clock.after(100, resolve));
+    });
+    const distant = <T extends object>(modules: T): T =>
+      Object.fromEntries(
+        Object.entries(modules).map(([name, call]: [string, (...all: unknown[]) => unknown]) => [
+          name,
+          name === "read"
+            ? call
+            : (...all: unknown[]) => cluster.time.advance(400).then(() => call(...all)),
+        ]),
+      ) as T;
+    const { client, transactions } = ordinary(cluster);
+    const { consistent } = modulesOf(cluster, { atNode: true });
+    const mode =
+      kind === "ordinary"
+        ? { transactions: distant(transactions) }
+        : { consistent: distant(consistent) };
+    expect(await backUp({ client, ...mode })).toMatchObject(
+      kind === "ordinary" ? WHOLE : { total: 0 },
+    );
+    expect(await stop()).toEqual([]);
+    expect(slowestMs).toBeLessThan(400);
+  },
+);
+
+test("a backup has whole transfers if its node cannot run the rounds of a pause", async () => {
+  const cluster = await openBank("off");
+  const stop = keepBusy(cluster, (number) => transfer(cluster.node(1), number));
+  const { client, transactions } = ordinary(cluster, () => cluster.time.advance(60));
+  const old = { ...transactions, keysInPause: async () => undefined };
+  expect([await backUp({ client, transactions: old }), await stop()]).toMatchObject([WHOLE, []]);
+});
 
 test("plain writes and earlier transactions cause no pause", async () => {
   const cluster = await openBank("off");

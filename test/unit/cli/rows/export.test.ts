@@ -89,10 +89,8 @@ describe("kv export", () => {
     const expiredRow = '{"key":"b","value":"v","expiresAt":"2026-01-01T00:00:00Z"}';
     const result = await kv(["import", "-"], { env, stdin: `${stdout.toString()}${expiredRow}` });
     expect(result.stdout.toString()).toMatch(/^imported 1, retried 0, refused 0, expired 1, /);
-    const [remaining, ...others] = writes(node).map(({ query }) => Number(query.get("ttl")));
-    expect(remaining).toBeGreaterThan(3_500);
-    expect(remaining).toBeLessThanOrEqual(3_600);
-    expect(others).toEqual([]);
+    const sent = writes(node).map(({ query }) => Number(query.get("expiresBy")));
+    expect(sent).toEqual([Date.parse(expiresAt)]);
   });
 
   test.for([

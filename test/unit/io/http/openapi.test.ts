@@ -112,6 +112,7 @@ function bodyOf({ method, path }: Operation): string | undefined {
   }
   if (path === "/v1/plan") return method === "POST" ? '{"leave": ["n1"]}' : undefined;
   if (path.includes("{node}")) return '{"action": "resume"}';
+  if (path === "/v1/pause/changes") return '{"since": {}}';
   if (path === "/v1/batch") return '{"operations": []}';
   if (path === "/v1/transaction")
     return '{"operations": [{"op": "delete", "bucket": "strong", "key": "k"}]}';
@@ -490,6 +491,8 @@ describe("a real node", () => {
     await expectResponse(operation, 200, { on, query: "?values" });
     await expectResponse(operation, 200, { on, headers: { accept: "text/event-stream" } });
     await expectResponse(operation, 410, { on, query: "?since=AAAA" });
+    const body = '{"since":{"default":"AAAA"}}';
+    await expectResponse(operationById("readInPause"), 410, { on, body });
     // The default bucket has its change feed turned off.
     await expectResponse(operation, 409);
     await expectResponse(operation, 404, { bucket: "none" });
@@ -688,7 +691,14 @@ describe("a real node", () => {
     for (const body of ['{"cursor":"x"}', '{"cursor":1}'])
       await expectResponse(keys, 400, { body });
     await expectResponse(keys, 413, { body: OVERSIZED_BODY });
-    for (const operation of [pause, resume, keys])
+    const reads = operationById("readInPause");
+    await expectResponse(reads, 200);
+    await expectResponse(reads, 200, { body: JSON.stringify({ cursor, buckets: ["strong"] }) });
+    for (const body of ["{}", '{"since":{"strong":1}}', JSON.stringify({ cursor })])
+      await expectResponse(reads, 400, { body });
+    await expectResponse(reads, 404, { body: '{"since":{"none":"now"}}' });
+    await expectResponse(reads, 413, { body: OVERSIZED_BODY.repeat(256) });
+    for (const operation of [pause, resume, keys, reads])
       await expectResponse(operation, 409, { headers: { "if-match": "*" } });
   });
 
@@ -907,6 +917,7 @@ function requestWith(
 ): RequestOverrides | undefined {
   const overrides = { bucket: "siblings", key: "of parameters" };
   if (name === "wait") return { ...overrides, query: "?wait&timeout=1" };
+  if (name === "expiresBy") return { ...overrides, query: "?expiresBy=1&ttl=1" };
   if (name === "lease") {
     const headers = id.startsWith("putKey") ? { "If-Match": "*" } : {};
     return { ...overrides, query: "?lease&ttl=1", headers };

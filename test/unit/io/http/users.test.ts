@@ -214,6 +214,7 @@ describe("a node with a users file", () => {
     expect(await statusFor(writer, "POST /v1/pause")).toBe(403);
     expect(await statusFor(writer, "DELETE /v1/pause")).toBe(403);
     expect(await statusFor(writer, "POST /v1/pause/keys")).toBe(403);
+    expect(await statusFor(writer, "POST /v1/pause/changes")).toBe(403);
     expect(await statusFor(await addUser("o", "--role", "operator"), "POST /v1/repair")).toBe(200);
   });
 

@@ -43,6 +43,16 @@ describe("a pause", () => {
     expect(await msOf(cluster, Promise.all(writes))).toBeLessThan(150);
   });
 
+  test("of transactions delays plain writes only once another backup needs that", async () => {
+    const cluster = await open();
+    const node = cluster.node(1);
+    await cluster.run(node.writePause.pause("transactions"));
+    expect(await msOf(cluster, node.put("k", "1"))).toBeLessThan(50);
+    for (const scope of ["writes", "transactions"] as const)
+      await cluster.run(node.writePause.pause(scope));
+    expect(await msOf(cluster, node.put("k", "2"))).toBeGreaterThan(500);
+  });
+
   test("ends on request, and repeated requests leave writes half of the time", async () => {
     const cluster = await open();
     const node = cluster.node(1);
