@@ -2452,8 +2452,9 @@ components:
       name: Idempotency-Key
       in: header
       description: |
-        Any text that is unique to this write. The node derives the write id from it, the user and the request, so an
-        identical request is a retry, and any other is a separate write. A client's `KV-Write-Id` takes precedence.
+        Any text that is unique to this write. The node derives the write id from it, the user and the request, so the
+        same operations are a retry, however they are spelled, and any others are a separate write. A client's
+        `KV-Write-Id` takes precedence.
       schema: { type: string }
       example: payment-17
     WriteId:
@@ -2569,6 +2570,11 @@ components:
     KV-Fencing-Token:
       description: A number below 2^53 that is higher for each later version of the key. Mode `strong` only.
       schema: { type: string, pattern: "^\\d{1,16}$" }
+    Idempotent-Replayed:
+      description: |
+        The response reports the result of an earlier attempt, which may have been a proxy's or a node's own. For a
+        batch: at least one of its results does.
+      schema: { const: "true" }
     KV-Waited-Ms:
       description: |
         With `wait`: the TTL began no earlier than this many milliseconds after the request arrived. Absent if an
@@ -2665,6 +2671,7 @@ components:
     Written:
       description: W replicas have acknowledged the write
       headers:
+        Idempotent-Replayed: { $ref: "#/components/headers/Idempotent-Replayed" }
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }
@@ -2682,6 +2689,7 @@ components:
     Counted:
       description: The counter immediately after this increment
       headers:
+        Idempotent-Replayed: { $ref: "#/components/headers/Idempotent-Replayed" }
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }
@@ -2721,6 +2729,7 @@ components:
     BatchResults:
       description: One result per operation
       headers:
+        Idempotent-Replayed: { $ref: "#/components/headers/Idempotent-Replayed" }
         KV-Batch-Concurrency: { $ref: "#/components/headers/KV-Batch-Concurrency" }
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -2732,6 +2741,7 @@ components:
     Committed:
       description: The transaction has committed
       headers:
+        Idempotent-Replayed: { $ref: "#/components/headers/Idempotent-Replayed" }
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }
@@ -3131,6 +3141,7 @@ components:
     Problem409:
       description: The request conflicts with the state of the cluster, bucket or key
       headers:
+        Idempotent-Replayed: { $ref: "#/components/headers/Idempotent-Replayed" }
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }
@@ -3149,6 +3160,7 @@ components:
     Problem412:
       description: The write's precondition failed; ETag is the current version, if the key has a value
       headers:
+        Idempotent-Replayed: { $ref: "#/components/headers/Idempotent-Replayed" }
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }

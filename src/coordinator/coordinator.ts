@@ -27,6 +27,7 @@ import type {
   ReadResult,
   SentRequest,
   ValueLimits,
+  WriteIdLookup,
   WriteRequest,
   WriteResult,
 } from "../ports/operations.ts";
@@ -63,6 +64,8 @@ import { labelOfWrite } from "../core/key-operations.ts";
 import type { Intent } from "../core/version/strong/intent.ts";
 import { resolveIntent } from "./intents/resolve.ts";
 import { Transactions } from "./transactions/transactions.ts";
+import { isWriteIdKnown, lookupRequestOf } from "./write-id-lookup.ts";
+import { derivesCanonicalIds } from "../core/attempts/derived-id.ts";
 import { assert } from "../core/assert.ts";
 import { hex } from "../core/encoding/bytes.ts";
 
@@ -289,6 +292,27 @@ export class Coordinator implements Operations {
     const shared = isShared ? this.#sharedPhases : undefined;
     const write = { request, content: request.content, target, w: quorum, deadline, shared };
     return await protocol.write(write, modules);
+  }
+
+  async needsVerbatimId(lookup: WriteIdLookup): Promise<boolean> {
+    const { clock, clusterConfig } = this.#modules;
+    const admission = this.#admission;
+    const request = lookupRequestOf(lookup);
+    const operation = keyWriteOf(request, request.timeoutMs);
+    const { refused, timeoutMs } = operation;
+    const begun = clock.now();
+    const until = admission.deadlineOf(begun, timeoutMs);
+    // A node that was frozen during the finalisation must learn of it first: a repeat may have used the canonical id.
+    await admission.caughtUp(refused, until, operation);
+    if (routeOf(operation, clusterConfig()).needsLease)
+      await admission.awaitLease(refused, until, operation);
+    if (!derivesCanonicalIds(clusterConfig())) return true;
+    checkWritable(clusterConfig(), request.bucket, refused);
+    const { target, quorum: w, version, needsLease } = routeOf(operation, clusterConfig());
+    const about = { op: "read", mode: target.properties.mode, key: target.key, request } as const;
+    return admission.run({ ...about, timeoutMs, begun, refused, version, needsLease }, (deadline) =>
+      isWriteIdKnown({ request, content: undefined, target, w, deadline }, this.#modules),
+    );
   }
 
   /** Checks a put before its value is uploaded. It reserves nothing, and `write` repeats the checks. */

@@ -150,6 +150,8 @@ export interface ErrorData {
   readonly siblings?: readonly string[];
   /** The position, from 0, of the transaction's operation whose check or increment failed. */
   readonly index?: number;
+  /** With `index`: an earlier attempt got this rejection. */
+  readonly isReplay?: boolean;
   /** The bucket and key of the call or operation that failed. A node sets them only together with `index`. */
   readonly bucket?: string;
   readonly key?: string | Uint8Array;

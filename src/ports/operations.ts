@@ -99,6 +99,13 @@ export interface WriteRequest extends Traced {
   readonly session?: string | undefined;
 }
 
+/** A write id to look for at a key. A counter lists the ids of its increments apart from the others. */
+export interface WriteIdLookup
+  extends Traced, KeyAddress, Pick<WriteRequest, "timeoutMs" | "update"> {
+  readonly writeId: WriteId;
+  readonly w?: QuorumChoice | undefined;
+}
+
 /** How a request reached this node. */
 export interface RequestArrival {
   readonly receivedAt: Instant;
@@ -148,7 +155,7 @@ export interface ReadResult {
   readonly quorum: QuorumFacts;
 }
 
-/** Only strong buckets report the {@link WriteEffects}. */
+/** Of the {@link WriteEffects}, only `isReplay` is reported in every mode, and the others in strong buckets. */
 export interface WriteResult extends WriteEffects {
   /** Identifies the version that was written, by this attempt or by an earlier one that is already known. */
   readonly version: VersionIdentity;
@@ -346,6 +353,13 @@ export interface Operations {
    */
   watch(request: ReadRequest, isChanged: (found: ReadResult) => boolean): Promise<ReadResult>;
   write(request: WriteRequest): Promise<WriteResult>;
+  /**
+   * Whether a write with an `Idempotency-Key` must use this verbatim id instead of its canonical one: the upgrade from
+   * 0.9.0 is not finalised, or an attempt from before has been applied under it. It writes nothing.
+   *
+   * @throws KvError as a write does
+   */
+  needsVerbatimId(lookup: WriteIdLookup): Promise<boolean>;
   /**
    * Checks a put before its value is read, so that the client does not upload a value that would be rejected anyway.
    * It reserves nothing, and `write` repeats the checks.

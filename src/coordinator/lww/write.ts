@@ -35,13 +35,14 @@ export async function write(
   const { request, target, w, shared } = operation;
   const session = KeySession.of(request, target, modules);
   const plan = writePlanOf(operation, modules);
-  const { version, acked } = await (request.restoreStart !== undefined
+  const { version, acked, isReplay } = await (request.restoreStart !== undefined
     ? writeRestored(request.restoreStart, plan, modules)
     : session === undefined
       ? writeAbove(NO_TIMESTAMP, plan, modules, shared)
       : writeInSession(session, plan, modules));
   return {
     version,
+    isReplay,
     context: undefined,
     session: session?.tokenAfterWrite(version, acked),
     quorum: { needed: w, acked, epoch: target.epoch },

@@ -32,8 +32,11 @@ interface StoredWrite {
   readonly actor?: ActorId;
 }
 
-/** Whether the write needs {@link raiseBarrier} even if its query has met no other attempt. */
-export function mayBeRetry({ identity, isRetry }: WritePlan): boolean {
+/** Whether another attempt may be on its way. The write then needs {@link raiseBarrier} even if its query met none. */
+export function mayBeRetry({
+  identity,
+  isRetry,
+}: Pick<WritePlan, "identity" | "isRetry">): boolean {
   return isRetry === true || mayBeUnmarkedRetry(identity);
 }
 

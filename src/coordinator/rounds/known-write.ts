@@ -75,7 +75,7 @@ export async function confirmKnown(
     const stored = { record, timestamp };
     await raiseBarrier(plan, order, { tag: announced.tag, stored }, modules);
   }
-  return { version: { timestamp, writeId }, acked, record };
+  return { version: { timestamp, writeId }, acked, record, isReplay: true };
 }
 
 /**

@@ -83,6 +83,8 @@ export interface WritePlan {
 export interface Written {
   readonly version: VersionIdentity;
   readonly acked: number;
+  /** Another attempt created the version. */
+  readonly isReplay?: true | undefined;
 }
 
 /** What {@link replicate} is to send. */

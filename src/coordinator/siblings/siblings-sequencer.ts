@@ -104,10 +104,11 @@ export class SiblingsSequencer {
   async sequence(plan: SequencerPlan, unlock: () => void): Promise<SequencerResponse> {
     let localWrite: Promise<ReplicaResponse<"applied">> | undefined;
     try {
-      const { version, acked, context } = await this.#write(plan, (response) => {
+      const { version, acked, context, isReplay } = await this.#write(plan, (response) => {
         localWrite = response;
       });
-      return { kind: "written", timestamp: version.timestamp, acked, context };
+      const effects = isReplay && { isReplay };
+      return { kind: "written", timestamp: version.timestamp, acked, context, effects };
     } finally {
       if (localWrite === undefined) unlock();
       else {

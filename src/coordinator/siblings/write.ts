@@ -59,6 +59,7 @@ function resultOf(
   const { version, acked, context: seen } = forwarded;
   return {
     version,
+    isReplay: forwarded.effects?.isReplay,
     context: tokens.tokenOf(key, seen),
     session: session?.tokenAfterSiblingsWrite(acked),
     quorum: { needed: w, acked, epoch },

@@ -23,6 +23,8 @@ import { versionOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts
 import { incrementError, type Rejection } from "./increment-errors.ts";
 import {
   failureOf,
+  isReplayOf,
+  markProposed,
   markUnknown,
   type Applied,
   type BatchMember,
@@ -30,6 +32,7 @@ import {
   type BatchModules,
 } from "./operation-batch.ts";
 import { lockedOutcome, type Prepared } from "./prepared.ts";
+import { expiryLeftBy } from "./replay.ts";
 
 export interface IncrementPlan extends SequencerPlan {
   readonly update: Increment;
@@ -174,13 +177,14 @@ export class IncrementBatch implements OperationBatch {
   /** A replica may have accepted this round, so the members that it counts may take effect even if it fails. */
   markUnknown(): void {
     for (const member of this.#members) {
-      if (member.outcome?.kind === "counted") markUnknown(member, member.outcome.timestamp);
+      if (member.outcome?.kind === "counted") markProposed(member, member.outcome.timestamp);
     }
   }
 
   /** Called after `apply` or a true `changesNothing`, which set every outcome. */
   responses(decided: StrongRecord, acked: number): readonly SequencerResponse[] {
-    return this.#members.map(({ plan, outcome = UNMET, expiresAt }) => {
+    return this.#members.map((member) => {
+      const { plan, outcome = UNMET, expiresAt } = member;
       if (outcome.kind === "unmet") return { kind: "unmet", record: decided, acked };
       if (outcome.kind === "locked") return outcome;
       if (outcome.kind === "known") this.#modules.telemetry.metrics.knownWrites.with().add();
@@ -188,8 +192,9 @@ export class IncrementBatch implements OperationBatch {
       if (!("timestamp" in outcome)) {
         return { kind: "failed", error: incrementError(outcome, plan, expiresAt) };
       }
-      const effects = { counter: outcome.value, expiresAt };
       const { timestamp } = outcome;
+      const isReplay = outcome.kind === "known" ? isReplayOf(member, timestamp) : undefined;
+      const effects = { counter: outcome.value, expiresAt, isReplay };
       return { kind: "written", timestamp, acked, context: NOTHING_SEEN, effects };
     });
   }
@@ -253,10 +258,10 @@ function setOutcome(
   current: Version | undefined,
 ): void {
   member.outcome = outcome;
-  // If the key was written after a known increment, its expiry may not be the one that the increment left, so the
-  // response gives none.
-  const isOutdated = outcome.kind === "known" && outcome.timestamp !== current?.timestamp;
-  member.expiresAt = isOutdated ? undefined : current?.expiresAt;
+  member.expiresAt =
+    outcome.kind === "known"
+      ? expiryLeftBy(member.plan, outcome.timestamp, current)
+      : current?.expiresAt;
   // Its earlier attempt may have taken effect, so if this proposal fails, it must report "unknown", not "not-applied".
   if (outcome.kind === "known") markUnknown(member, outcome.timestamp);
 }

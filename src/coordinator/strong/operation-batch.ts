@@ -84,6 +84,19 @@ export interface BatchMember {
   readonly plan: ForwardPlan;
   /** The lowest timestamp under which the member may have been applied; undefined if it certainly was not. */
   unknownSince: HlcTimestamp | undefined;
+  /** The timestamps under which its own failed rounds have proposed it. */
+  proposedAt?: readonly HlcTimestamp[];
+}
+
+/** Records that a replica may have accepted a round that applies the member under this timestamp. */
+export function markProposed(member: BatchMember, timestamp: HlcTimestamp): void {
+  member.proposedAt = [...(member.proposedAt ?? []), timestamp];
+  markUnknown(member, timestamp);
+}
+
+/** Whether the write that the register has at this timestamp is another attempt's, and not an earlier round's. */
+export function isReplayOf({ proposedAt }: BatchMember, timestamp: HlcTimestamp): true | undefined {
+  return proposedAt?.includes(timestamp) === true ? undefined : true;
 }
 
 /**

@@ -26,12 +26,15 @@ import { findEarlierAttempt, lockedOutcome, type Prepared } from "./prepared.ts"
 import { effectsOf, effectivePlan, withKeptTtl } from "./next-version.ts";
 import {
   failureOf,
+  isReplayOf,
+  markProposed,
   markUnknown,
   type Applied,
   type BatchMember,
   type OperationBatch,
   type BatchModules,
 } from "./operation-batch.ts";
+import { expiryLeftBy, removalHashOf } from "./replay.ts";
 import { NO_INTENTS, type LockState } from "../../core/version/strong/intent-list.ts";
 
 /**
@@ -148,9 +151,11 @@ export class WriteBatch implements OperationBatch {
         plan,
         live,
       );
+      const { idHash } = plan.identity;
+      const contentHash = (live && removalHashOf(plan)) ?? plan.identity.contentHash;
       const recent = withNewestEntry(
         registerValue?.recent ?? EMPTY_BYTES,
-        recentOf(timestamp, plan.identity),
+        recentOf(timestamp, { idHash, contentHash }),
         agedUpTo,
       );
       member.outcome = { kind: "written", timestamp, effects: effectsOf(version, live) };
@@ -167,7 +172,7 @@ export class WriteBatch implements OperationBatch {
   /** Called if a replica may have accepted the proposal, which another proposer could then complete. */
   markUnknown(): void {
     for (const member of this.#members) {
-      if (member.outcome?.kind === "written") markUnknown(member, member.outcome.timestamp);
+      if (member.outcome?.kind === "written") markProposed(member, member.outcome.timestamp);
     }
   }
 
@@ -221,18 +226,20 @@ function findInBatch(
 
 function knownOutcome(member: Member, known: KnownWrite, live: Version | undefined): Outcome {
   const { contentHash, writeId } = member.plan.identity;
-  if (known.contentHash !== contentHash) {
+  const removalHash = removalHashOf(member.plan);
+  if (known.contentHash !== contentHash && known.contentHash !== removalHash) {
     const detail = `the write id '${writeId}' was already used for a write with different content`;
     return { kind: "failed", error: new KvError("write-id-reused", detail, { writeId }) };
   }
   const { timestamp } = known;
   // If the proposal fails after all, this member must not be reported as not applied.
   markUnknown(member, timestamp);
-  // Tell the client whether the version of the earlier attempt is still the key's current one.
-  const effects: WriteEffects =
-    live?.timestamp === timestamp
-      ? { expiresAt: live.expiresAt, earlier: "current" }
-      : { earlier: "superseded" };
+  const effects: WriteEffects = {
+    expiresAt: expiryLeftBy(member.plan, timestamp, live),
+    removed: removalHash === undefined ? undefined : known.contentHash === removalHash,
+    earlier: live?.timestamp === timestamp ? "current" : "superseded",
+    isReplay: isReplayOf(member, timestamp),
+  };
   return { kind: "known", timestamp, effects };
 }
 

@@ -99,6 +99,7 @@ function writeResultOf(
     expiresAt: effects?.expiresAt,
     removed: effects?.removed,
     counter: effects?.counter,
+    isReplay: effects?.isReplay,
     context: undefined,
     fencingToken: version.timestamp,
     // `WaitingWrites` replaces the 0 with the real wait. If an earlier attempt got the lock, its wait is not known.

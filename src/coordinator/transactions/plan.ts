@@ -32,6 +32,8 @@ export interface TransactionPlan extends StepScope {
   readonly anchor: Participant | undefined;
   /** The hash of all operations, which tells a retry from another use of the write id. */
   readonly contentHash: number;
+  /** The operations in the order in which they were hashed, which is the same in every attempt. */
+  readonly hashed: readonly Participant[];
   /** By the wall clock. Of the transactions that wait for a key, the one that began first gets it. */
   readonly beganAtMs: number;
   /** No try to lock a key begins after this. The rest of the time, up to `until`, is for the commit or the release. */

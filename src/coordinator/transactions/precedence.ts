@@ -20,16 +20,25 @@ export interface PrecedenceModules {
 export async function precedingRejection(
   found: Rejected,
   passed: ReadonlySet<Participant>,
-  { participants, span, until }: TransactionPlan,
-  { batches, clock }: PrecedenceModules,
+  plan: TransactionPlan,
+  modules: PrecedenceModules,
 ): Promise<Rejected | undefined> {
+  const { participants } = plan;
   const rankOf = ({ index }: Participant | Rejected): number =>
     index === participants[0]?.index ? -1 : index;
   const preceding = participants
     .filter((one) => rankOf(one) < rankOf(found) && !passed.has(one) && canFail(one))
     .toSorted((a, b) => rankOf(a) - rankOf(b));
-  if (preceding.length === 0) return undefined;
-  const items = preceding.map(({ key }) => ({
+  return preceding.length === 0 ? undefined : currentRejection(preceding, plan, modules);
+}
+
+/** The first of these operations that fails now, by plain reads. A key that cannot be read is skipped. */
+export async function currentRejection(
+  operations: readonly Participant[],
+  { span, until }: TransactionPlan,
+  { batches, clock }: PrecedenceModules,
+): Promise<Rejected | undefined> {
+  const items = operations.map(({ key }) => ({
     kind: "read" as const,
     bucket: bucketOfRecordKey(key),
     key: keyOfRecordKey(key),
@@ -39,7 +48,7 @@ export async function precedingRejection(
   // The other half is for the anchor.
   const timeoutMs = Math.max(1, (until - clock.now()) / 2);
   const reads = await batches.run({ items, timeoutMs }).catch(leaveToRecovery);
-  for (const [at, { index, condition, write }] of preceding.entries()) {
+  for (const [at, { index, condition, write }] of operations.entries()) {
     const read = reads?.[at];
     if (read?.kind !== "read") continue;
     const { expired, version } = read.result;

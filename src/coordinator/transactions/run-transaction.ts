@@ -5,12 +5,13 @@ import { inDoubt } from "../../core/in-doubt.ts";
 import { REJECTION_REASONS, type Rejection } from "../../core/messages/transaction-step.ts";
 import { mayHideWrite, PATIENCE_MS_MAX } from "../../core/version/strong/intent.ts";
 import { Attempt, type AttemptModules } from "./attempt.ts";
-import type { Earlier, Rejected, TransactionPlan } from "./plan.ts";
-import { precedingRejection, type PrecedenceModules } from "./precedence.ts";
+import type { Earlier, Participant, Rejected, TransactionPlan } from "./plan.ts";
+import { currentRejection, precedingRejection, type PrecedenceModules } from "./precedence.ts";
 import type { Setback, Strategies } from "./strategy.ts";
-import { awaitAll, releaseIfEnded } from "../intents/resolve.ts";
+import { awaitAll, leaveToRecovery, releaseIfEnded } from "../intents/resolve.ts";
 import { runStep, type StepModules } from "../intents/steps.ts";
 import type { ProtocolModules } from "../protocol.ts";
+import { mayBeRetry } from "../rounds/attempt-barrier.ts";
 
 /**
  * How long other requests wait for a first attempt's locks before they abort it. This is half of the default timeout,
@@ -43,6 +44,7 @@ export interface Committed {
  *   another 10, or fail a check that the transfer itself made false and report "nothing was written".
  * - Suppose that the first request is delayed, and the retry is rejected because the balance is too low. After a
  *   deposit, the first request would pass its check and commit. So the retry records its rejection on the anchor too.
+ *   With an id from an `Idempotency-Key`, any request may be that retry.
  *
  * @param whileLocked runs when all keys are locked, so once in each attempt that gets that far
  * @throws KvError with `index` if a check or a counter's limit fails; otherwise as a write does
@@ -77,7 +79,8 @@ export async function runTransaction(
         mayHaveCommitted ||= attempt.mayHaveCommitted && plan.anchor !== undefined;
       });
       if (end.kind === "committed") return { timestamp: end.timestamp, isRepeated: false };
-      if (end.kind === "repeated") return await earlierOutcome(end.earlier, plan, modules);
+      if (end.kind === "repeated")
+        return await earlierOutcome(await resolveDoubt(end.earlier, plan, modules), plan, modules);
       if (end.kind === "rejected") {
         const preceding = await precedingRejection(end, attempt.passed, plan, modules);
         const rejected = preceding ?? end;
@@ -143,25 +146,46 @@ async function confirmRejection(
   plan: TransactionPlan,
   modules: StepModules,
 ): Promise<Earlier> {
-  const { anchor } = plan;
-  const isRetry = anchor?.write?.isRetry === true;
+  const write = plan.anchor?.write;
+  const isRetry = write !== undefined && mayBeRetry(write);
   // If the anchor has already ruled out an earlier commit, the step is needed only to record a retry's rejection.
-  if (anchor?.write !== undefined && (isRetry || !hasNoEarlierCommit)) {
-    // Without a hash, the step only looks the write id up, and records nothing.
+  if (write !== undefined && (isRetry || !hasNoEarlierCommit)) {
     const contentHash = isRetry ? hashOfRejection(plan, index, rejection) : undefined;
-    const write = { ...anchor.write, content: undefined, update: undefined };
-    const step = { kind: "reject", contentHash } as const;
-    const { earlier = "absent" } = await runStep({ key: anchor.key, step, write }, plan, modules);
-    return earlier;
+    return queryAnchor(contentHash, plan, modules);
   }
   return "absent";
+}
+
+/** A key that cannot rule the write id out need not be the anchor, which may know the earlier attempt's outcome. */
+async function resolveDoubt(
+  earlier: Exclude<Earlier, "absent">,
+  plan: TransactionPlan,
+  modules: StepModules,
+): Promise<Exclude<Earlier, "absent">> {
+  if (typeof earlier === "object") return earlier;
+  const atAnchor = await queryAnchor(undefined, plan, modules).catch(leaveToRecovery);
+  return typeof atAnchor === "object" || atAnchor === "in-doubt" ? atAnchor : earlier;
+}
+
+/** Looks the write id up. If it is absent, a `contentHash` is recorded under it. */
+async function queryAnchor(
+  contentHash: number | undefined,
+  plan: TransactionPlan,
+  modules: StepModules,
+): Promise<Earlier> {
+  const { anchor } = plan;
+  assert(anchor?.write !== undefined, "only a transaction that writes has a write id to look up");
+  const write = { ...anchor.write, content: undefined, update: undefined };
+  const step = { kind: "reject", contentHash } as const;
+  const { earlier = "absent" } = await runStep({ key: anchor.key, step, write }, plan, modules);
+  return earlier;
 }
 
 /** The outcome of the earlier attempt, which the anchor lists under the transaction's hash if it has committed. */
 async function earlierOutcome(
   earlier: Exclude<Earlier, "absent">,
   plan: TransactionPlan,
-  modules: StepModules,
+  modules: RunModules,
 ): Promise<Committed> {
   // `in-doubt`: a replica has the id, perhaps from an abandoned proposal, so the outcome is unknown. `forgotten`: no
   // replica has shown the id, but their write histories do not reach back far enough to rule it out. As for a single
@@ -180,8 +204,16 @@ async function earlierOutcome(
     return { timestamp: earlier.timestamp, isRepeated: true };
   }
   const rejected = rejectionAt(offset, plan);
-  if (rejected !== undefined)
-    throw rejectionError(rejected.index, { reason: rejected.reason }, "earlier");
+  if (rejected !== undefined) {
+    const { operation, reason } = rejected;
+    // The anchor has only the reason. While that still holds, the key supplies the ETag or the counter's value.
+    const current = (await currentRejection([operation], plan, modules))?.rejection;
+    throw rejectionError(
+      operation.index,
+      current?.reason === reason ? current : { reason },
+      "earlier",
+    );
+  }
   // The hash is that of other operations.
   throw new KvError(
     "write-id-reused",
@@ -191,22 +223,23 @@ async function earlierOutcome(
 
 /**
  * The anchor stores only a hash per write id, so a rejection is recorded as the transaction's hash plus an offset: 1 to
- * 5 for the five reasons of operation 0, 6 to 10 for those of operation 1, and so on. If another transaction reuses the
+ * 5 for the five reasons of the first hashed operation, 6 to 10 for the second, and so on. If another transaction reuses the
  * id, its 32-bit hash can be mistaken for one of these, with a chance of five in 2^32 per key.
  */
 function hashOfRejection(plan: TransactionPlan, index: number, { reason }: Rejection): number {
-  const offset = 1 + index * REJECTION_REASONS.length + REJECTION_REASONS.indexOf(reason);
+  const position = plan.hashed.findIndex((operation) => operation.index === index);
+  const offset = 1 + position * REJECTION_REASONS.length + REJECTION_REASONS.indexOf(reason);
   return (plan.contentHash + offset) >>> 0;
 }
 
 /** Decodes the offset of {@link hashOfRejection}; undefined if it stands for no rejection of this transaction. */
 function rejectionAt(
   offset: number,
-  { participants }: TransactionPlan,
-): { readonly index: number; readonly reason: Rejection["reason"] } | undefined {
-  const index = Math.floor((offset - 1) / REJECTION_REASONS.length);
+  { hashed }: TransactionPlan,
+): { readonly operation: Participant; readonly reason: Rejection["reason"] } | undefined {
+  const operation = hashed[Math.floor((offset - 1) / REJECTION_REASONS.length)];
   const reason = REJECTION_REASONS[(offset - 1) % REJECTION_REASONS.length];
-  return reason !== undefined && index < participants.length ? { index, reason } : undefined;
+  return operation && reason && { operation, reason };
 }
 
 /** A retry, too, is acknowledged only when every key has its new version. */
@@ -235,6 +268,7 @@ function rejectionError(
 ): KvError {
   const data: ErrorData = {
     index,
+    ...(when === "earlier" && { isReplay: true }),
     ...(etag !== undefined && { etag }),
     ...(value !== undefined && { value }),
   };

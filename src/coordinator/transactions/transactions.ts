@@ -4,6 +4,7 @@ import { hash32 } from "../../core/encoding/hash.ts";
 import { KvError, type Outcome } from "../../core/errors.ts";
 import type { BucketName, WriteId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { isCanonicalId } from "../../core/attempts/derived-id.ts";
 import { isFinal, notFinal } from "../../core/layout/finalisation.ts";
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
 import { checkWritable, isWritable } from "../../core/mirror/mirror.ts";
@@ -266,10 +267,16 @@ export class Transactions {
     const [anchor] = participants
       .filter(({ write }) => write !== undefined)
       .toSorted((a, b) => compareBytes(a.key, b.key));
+    // A canonical id is the same for any order of the operations.
+    const isUnordered = anchor?.write !== undefined && isCanonicalId(anchor.write.identity);
+    const hashed = participants.toSorted((a, b) =>
+      isUnordered ? compareBytes(a.key, b.key) : a.index - b.index,
+    );
     return {
       participants,
       anchor,
-      contentHash: hashOf(participants),
+      contentHash: hashOf(hashed),
+      hashed,
       configVersion: clusterConfig().version,
       beganAtMs: clock.wallMs(),
       locksUntil: clock.now() + (endsAt - clock.now()) * LOCKING_SHARE,
@@ -371,14 +378,12 @@ function writeRequestOf(
   };
 }
 
-/** Hashes the operations, in the request's order. The hash distinguishes a retry from another use of its write id. */
+/** The hash distinguishes a retry from another use of its write id. */
 function hashOf(participants: readonly Participant[]): number {
-  return participants
-    .toSorted((a, b) => a.index - b.index)
-    .reduce((hash, { key, condition, write }) => {
-      const fields = [condition?.ifMatch, condition?.ifNoneMatch, write?.identity.contentHash];
-      return hash32(utf8(JSON.stringify(fields)), hash32(key, hash));
-    }, 0);
+  return participants.reduce((hash, { key, condition, write }) => {
+    const fields = [condition?.ifMatch, condition?.ifNoneMatch, write?.identity.contentHash];
+    return hash32(utf8(JSON.stringify(fields)), hash32(key, hash));
+  }, 0);
 }
 
 function tracedOf({ user, requestId, traceparent, span }: Traced): Traced {

@@ -103,10 +103,12 @@ export function finalised(config: ClusterConfig, change: FinaliseChange): Cluste
   // a member that misses it needs no lease and serves on. `votedSince` marks that version, so that it takes effect only
   // when every member has it.
   const firstVoters = config.voters === undefined ? parseVoters(change.voters) : undefined;
+  const { release, upgradedAtMs } = change;
+  const isUpgrade = config.finalisation !== undefined && upgradedAtMs !== undefined;
   return {
     ...config,
     version: config.version + 1,
-    finalisation: { release: change.release, identity },
+    finalisation: { release, identity, ...(isUpgrade && { upgradedAtMs }) },
     ...(firstVoters && { voters: firstVoters, votedSince: config.version + 1 }),
   };
 }
@@ -121,7 +123,9 @@ export function parseFinalisation(json: unknown): Finalisation | undefined {
   if (!isRelease(release) || typeof identity !== "string") return undefined;
   // The identity is `IDENTITY_BYTES` (8) bytes in hexadecimal.
   if (!/^[0-9a-f]{16}$/.test(identity)) return undefined;
-  if (!isEarlier(FORMAT_RELEASE, release)) return { release, identity };
+  const upgradedAtMs = fields?.get("upgradedAtMs");
+  if (!isEarlier(FORMAT_RELEASE, release))
+    return { release, identity, ...(typeof upgradedAtMs === "number" && { upgradedAtMs }) };
   const detail = `the cluster's upgrade to ${release} is final, and this is ${FORMAT_RELEASE}: start the node with ${release} or a later release`;
   throw new KvError("directory-refused", detail);
 }

@@ -139,6 +139,8 @@ export const FEATURES = {
   "intent-logs": { since: "0.9.0", sent: "known" },
   /** The cluster configuration may hold users: `access/stored-users.ts`. */
   users: { since: "0.9.0", sent: "final" },
+  /** An `Idempotency-Key` is hashed with the meaning of its request, not its bytes: `attempts/derived-id.ts`. */
+  "canonical-ids": { since: "0.10.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },
   /** Coordinator-only nodes: `messages/coordinator-heartbeat.ts`. */

@@ -106,3 +106,83 @@ describe("each kind of write takes effect once, and another request with the sam
       expectOneEffect(caller(await start([UNMARKED[program.program] as Edit]))));
   });
 });
+
+/** What a caller sees of a response, less what describes this attempt alone. */
+async function respond(line: string, body: unknown = null, key = "replayed") {
+  const [method = "", path = ""] = line.split(" ");
+  const url = new URL(path, cluster.urls[0]);
+  url.searchParams.set("timeout", "20000");
+  const response = await fetch(url, {
+    method,
+    headers: { "Idempotency-Key": key },
+    body: body === null ? null : JSON.stringify(body),
+  });
+  const names = ["ETag", "KV-Write-Id", "KV-Expires-At", "KV-Removed", "KV-Fencing-Token"];
+  const text = await response.text();
+  const json: unknown = JSON.parse(text || "null", (name, value: unknown) =>
+    ["quorum", "instance", "detail"].includes(name) ? undefined : value,
+  );
+  const headers = Object.fromEntries(names.map((name) => [name, response.headers.get(name)]));
+  const replayed = response.headers.get("Idempotent-Replayed");
+  return { status: response.status, headers, json, replayed };
+}
+
+test.each([
+  ["PUT /v1/kv/lww/KEY", 1, undefined],
+  ["PUT /v1/kv/siblings/KEY", 1, undefined],
+  ["PUT /v1/kv/strong/KEY?ttl=800", 1, "KV-Expires-At"],
+  ["PUT /v1/kv/strong/KEY?keepTtl", 1, "KV-Expires-At"],
+  ["PATCH /v1/kv/strong/KEY?ttl=800", null, "KV-Expires-At"],
+  ["POST /v1/kv/strong/KEY?increment=1", null, "KV-Expires-At"],
+  ["DELETE /v1/kv/strong/KEY", null, "KV-Removed"],
+  ["DELETE /v1/kv/strong/KEY-absent", null, "KV-Removed"],
+] as const)(
+  "a repeat of %s gets the first response, marked as a replay, although the key has changed",
+  async (template, body, header) => {
+    const key = randomUUID();
+    const line = template.replace("KEY", key);
+    await client.put(key, "1", { bucket: "strong", ttlSeconds: 900 });
+    const first = await respond(line, body);
+    expect(first.replayed).toBeNull();
+    expect(first.headers[header ?? "ETag"]).not.toBeNull();
+    await client.increment(key, { bucket: "strong" });
+    expect(await respond(line, body)).toEqual({ ...first, replayed: "true" });
+  },
+);
+
+test.each(["batch", "transaction"])(
+  "a %s that is spelled differently is a repeat",
+  async (route) => {
+    const [a, b, bucket] = [randomUUID(), randomUUID(), "strong"];
+    const key64 = Buffer.from(b).toString("base64url");
+    const send = (...operations: object[]) => respond(`POST /v1/${route}`, { operations });
+    const first = await send(
+      { op: "increment", bucket, key: a, by: 1 },
+      { op: "increment", bucket, key: b, by: 10 },
+    );
+    const repeat = await send(
+      { by: "10", key64, bucket, op: "increment" },
+      { key: a, bucket, op: "increment" },
+    );
+    expect([first.replayed, repeat.replayed]).toEqual([null, "true"]);
+    expect([await valueOf(bucket, a), await valueOf(bucket, b)]).toEqual(["1", "10"]);
+  },
+);
+
+test("a transaction's rejection is replayed, and holds after its cause is gone", async () => {
+  const [stock, order, bucket] = [randomUUID(), randomUUID(), "strong"];
+  const operations = [
+    { op: "increment", bucket, key: stock, by: -1, min: 0 },
+    { op: "put", bucket, key: order, value: "1 apple" },
+  ];
+  const first = await respond("POST /v1/transaction", { operations });
+  expect(first).toMatchObject({ status: 409, replayed: null, json: { index: 0, value: 0 } });
+  expect(await respond("POST /v1/transaction", { operations })).toEqual({
+    ...first,
+    replayed: "true",
+  });
+  await client.increment(stock, { bucket });
+  const late = await respond("POST /v1/transaction", { operations: operations.toReversed() });
+  expect(late).toMatchObject({ status: 409, replayed: "true", json: { index: 1, key: stock } });
+  expect(await valueOf(bucket, order)).toBe("absent");
+});

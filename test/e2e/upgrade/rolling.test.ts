@@ -44,6 +44,8 @@ test.skipIf(!needsPreviousReleases())(
       }
     };
 
+    const expectOneEffect = await keyedWrites(cluster.urls);
+
     for (main of [current, previous, current]) {
       for (const node of Object.values(cluster.nodes)) {
         await node.stop();
@@ -53,6 +55,7 @@ test.skipIf(!needsPreviousReleases())(
         const { release } = members.find(({ id }) => id === node.id) ?? {};
         expect(release === PREVIOUS_VERSION).toBe(main === previous);
         await expectAllWrites();
+        await expectOneEffect();
       }
     }
     await waitFor("the upgrade to be finalised", async () => {
@@ -61,8 +64,39 @@ test.skipIf(!needsPreviousReleases())(
     });
     await write();
     await expectAllWrites();
+    await expectOneEffect();
   },
 );
+
+/** Sends each kind of write with an Idempotency-Key. @returns a function that repeats them through the next node */
+async function keyedWrites(urls: readonly string[]): Promise<() => Promise<void>> {
+  const body = (key: string): string =>
+    JSON.stringify({ operations: [{ op: "increment", bucket: "strong", key }] });
+  const requests = [
+    ...MODES.map((bucket) => ["PUT", `/v1/kv/${bucket}/keyed:put?`, "v"]),
+    ["POST", "/v1/kv/strong/keyed:counter?increment=1&"],
+    ["POST", "/v1/batch?", body("keyed:batch")],
+    ["POST", "/v1/transaction?", body("keyed:transaction")],
+  ];
+  let rounds = 0;
+  const etags = (): Promise<unknown[]> => {
+    const url = urls[rounds++ % urls.length];
+    const headers = { "Idempotency-Key": "upgrade" };
+    const etagOf = async ([method = "", path, sent]: readonly string[]) => {
+      const response = await fetch(`${url}${path}timeout=20000`, {
+        method,
+        headers,
+        body: sent ?? null,
+      });
+      const text = await response.text();
+      const etag = response.headers.get("ETag") ?? /"etag":"(.*?)",/.exec(text)?.[1];
+      return response.ok ? etag : undefined;
+    };
+    return Promise.all(requests.map((request) => waitFor("a keyed write", () => etagOf(request))));
+  };
+  const first = await etags();
+  return async () => expect(await etags()).toEqual(first);
+}
 
 /** A retried write may leave two equal siblings. */
 function distinctTexts(reading: Awaited<ReturnType<KvClient["get"]>>): readonly unknown[] {

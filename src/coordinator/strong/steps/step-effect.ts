@@ -29,7 +29,6 @@ import { writeIdHash } from "../../../core/version/write-identity.ts";
 import { versionOf, type AssignedTimestamp } from "../../rounds/assign-timestamp.ts";
 import type { SequencerPlan } from "../../key-sequencer.ts";
 import { committedVersion, withKeptTtl } from "../next-version.ts";
-import { mayPredatePromotion } from "../register-history.ts";
 import type { Applied, BatchModules } from "../operation-batch.ts";
 import { findEarlierAttempt, type Prepared } from "../prepared.ts";
 import { rejectionOf } from "../../intents/rejection.ts";
@@ -174,19 +173,20 @@ export class StepEvaluator {
   }
 
   /**
-   * A repeat whose body has changed may have another anchor, so every written key looks for the write id. The other
-   * keys report only what they find: coordinators take `absent` for the anchor's word, and a history that is too short
-   * must not fail a retry which the anchor can vouch for.
+   * A repeat whose body has changed may have another anchor, so every written key looks for the write id, and must rule
+   * it out for a retry. Suppose that {counter, receipt A} has committed, and a resync has lost the counter's history.
+   * The anchor of the retry {counter, receipt B} may be B, which has never seen the id. Only the anchor reports
+   * `absent`, because coordinators take that for its word.
    */
   #lookUpWriteId(
     { isAnchor }: Pick<LockStep, "isAnchor">,
     prepared: Prepared,
   ): StepResult["earlier"] {
     const earlier = this.#earlierAttemptIn(prepared);
-    if (isAnchor || typeof earlier === "object") return earlier;
-    const wasStored =
-      earlier === "in-doubt" && !mayPredatePromotion(this.#plan, this.#modules.clock);
-    return wasStored ? earlier : undefined;
+    if (isAnchor) return earlier;
+    const mayPass =
+      earlier === "absent" || (earlier === "forgotten" && this.#plan.isRetry !== true);
+    return mayPass ? undefined : earlier;
   }
 
   #nextVersion(

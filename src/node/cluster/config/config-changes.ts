@@ -77,8 +77,12 @@ export class ConfigChanges {
    * @throws KvError what `changedConfig` throws; `members-missing`; `change-unknown`; `overloaded`;
    * `starting-or-draining`; `upgrade-incomplete`
    */
-  async change(change: ConfigChange, timeoutMs: number = CHANGE_MS_MAX): Promise<ClusterConfig> {
+  async change(requested: ConfigChange, timeoutMs: number = CHANGE_MS_MAX): Promise<ClusterConfig> {
     const { clock } = this.#modules;
+    const change =
+      requested.kind === "finalise"
+        ? { ...requested, upgradedAtMs: Math.floor(clock.wallMs()) }
+        : requested;
     const until = clock.now() + Math.min(timeoutMs, NEW_CLUSTER_MS_MAX);
     for (;;) {
       try {

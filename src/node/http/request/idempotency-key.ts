@@ -1,24 +1,25 @@
-import { createHash } from "node:crypto";
-import { DERIVED_ID_PREFIX } from "../../../core/attempts/derived-id.ts";
-import { EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
+import {
+  CANONICAL_ID_PREFIX,
+  DERIVED_ID_PREFIX,
+  mayHaveVerbatimId,
+} from "../../../core/attempts/derived-id.ts";
+import { KvError } from "../../../core/errors.ts";
 import { parseWriteId, type WriteId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import { isFinal } from "../../../core/layout/finalisation.ts";
 import type { NodeView } from "../../../ports/node-view.ts";
+import type {
+  BatchItem,
+  Operations,
+  TransactionOperation,
+  WriteIdLookup,
+  WriteRequest,
+} from "../../../ports/operations.ts";
+import { hashOf, meaningOf, meaningOfOperation, verbatimFieldsOf } from "./request-hashes.ts";
 import type { RequestHead } from "./request-head.ts";
-import { splitTarget } from "./target.ts";
 
-const HASH_DIGITS = 32;
-/** These change what a write does. */
-const HASHED_HEADERS = [
-  "content-type",
-  "content-encoding",
-  "if-match",
-  "if-none-match",
-  "kv-context",
-];
-/** These change only how long it may take and when it is acknowledged, so a retry may set them differently. */
-const UNHASHED_PARAMETERS = ["timeout", "w", "durability"];
+/** How many writes of a batch have their verbatim ids looked up at once. */
+const LOOKUPS_MAX = 64;
 /** The first release that derives ids. */
 const DERIVED_SINCE = "0.9.0";
 
@@ -29,42 +30,130 @@ const HAPROXY_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 const HAPROXY_LAST_HEADERS =
   /,kv-request-id(?:,kv-attempt)?,kv-write-id(?:,kv-attempt|,connection|,forwarded|,x-forwarded-\w+)*$/;
 
+interface Sent {
+  readonly request: RequestHead;
+  readonly user: string | undefined;
+}
+
+interface SentBatch {
+  readonly body: Uint8Array;
+  /** By position. A denied operation needs no id, but is hashed: the user's permissions may change before a repeat. */
+  readonly denials: readonly (KvError | undefined)[];
+  readonly timeoutMs: number | undefined;
+}
+
+interface Modules {
+  readonly operations: Pick<Operations, "needsVerbatimId">;
+  readonly view: Pick<NodeView, "clusterConfig">;
+}
+
 /**
- * The write id that stands for a request's `Idempotency-Key` (docs/design/017-write-ids.md). It is a hash of the key,
- * the user and the request. So any key is valid, and one that is reused for another request makes another write.
- * Every release must derive the same id, because a retry can reach a node of another release.
- *
- * @returns undefined without that header, or if the request's `KV-Write-Id` takes precedence
+ * Derives the write ids that stand for a request's `Idempotency-Key` (docs/design/017-write-ids.md). An id is a hash of
+ * the key, the user and the request. So any key is valid, and one that is reused for another request makes another
+ * write.
  */
-export function derivedWriteIdOf(
-  { request, user }: { readonly request: RequestHead; readonly user: string | undefined },
-  view: Pick<NodeView, "clusterConfig">,
-  body: Uint8Array = EMPTY_BYTES,
-): WriteId | undefined {
-  const { headers, method, url = "" } = request;
-  // The IETF draft puts the key in quotes, and most clients do not.
-  const key = headers["idempotency-key"]?.toString().replace(/^"(.*)"$/, "$1");
-  if (key === undefined || key === "") return undefined;
-  const sentId = headers["kv-write-id"]?.toString();
-  if (sentId !== undefined) {
-    const isReplaced =
-      sentId !== key && isFromProxy(sentId, request) && allNodesDerive(view.clusterConfig);
-    if (!isReplaced) return undefined;
+export class IdempotencyKey {
+  readonly #request: RequestHead;
+  /** The key and the user, with which every hash begins. */
+  readonly #scope: readonly unknown[];
+  readonly #modules: Modules;
+
+  private constructor(key: string, { request, user }: Sent, modules: Modules) {
+    this.#request = request;
+    this.#scope = [key, user];
+    this.#modules = modules;
   }
-  const { path, query } = splitTarget(url);
-  const parameters = new URLSearchParams(query);
-  for (const name of UNHASHED_PARAMETERS) parameters.delete(name);
-  parameters.sort();
-  const fields = [
-    key,
-    user,
-    method,
-    path,
-    String(parameters),
-    ...HASHED_HEADERS.map((name) => headers[name]),
-  ];
-  const hash = createHash("sha256").update(JSON.stringify(fields)).update(body).digest("hex");
-  return parseWriteId(DERIVED_ID_PREFIX + hash.slice(0, HASH_DIGITS));
+
+  /** @returns undefined without that header, or if the request's `KV-Write-Id` takes precedence */
+  static of(sent: Sent, modules: Modules): IdempotencyKey | undefined {
+    const { headers } = sent.request;
+    // The IETF draft puts the key in quotes, and most clients do not.
+    const key = headers["idempotency-key"]?.toString().replace(/^"(.*)"$/, "$1");
+    if (key === undefined || key === "") return undefined;
+    const sentId = headers["kv-write-id"]?.toString();
+    const isUsed =
+      sentId === undefined ||
+      (sentId !== key &&
+        isFromProxy(sentId, sent.request) &&
+        allNodesDerive(modules.view.clusterConfig));
+    return isUsed ? new IdempotencyKey(key, sent, modules) : undefined;
+  }
+
+  /** @throws KvError as a write does */
+  async idOfWrite(write: WriteRequest): Promise<WriteId> {
+    const writeId = this.#verbatimId(write.content?.value);
+    if (writeId !== undefined && (await this.#needs({ ...write, writeId }))) return writeId;
+    return this.#canonicalId("write", [meaningOf({ ...write, writeId: undefined })]);
+  }
+
+  /** @throws KvError as a write does */
+  async idOfTransaction(
+    operations: readonly TransactionOperation[],
+    body: Uint8Array,
+    request: Omit<WriteIdLookup, "bucket" | "key" | "writeId">,
+  ): Promise<WriteId> {
+    const writeId = this.#verbatimId(body);
+    if (writeId !== undefined) {
+      const written = operations.filter(({ write }) => write !== undefined);
+      const needs = written.map(({ bucket, key }) =>
+        this.#needs({ ...request, bucket, key, writeId }),
+      );
+      if ((await Promise.all(needs)).includes(true)) return writeId;
+    }
+    return this.#canonicalId("transaction", operations.map(meaningOfOperation));
+  }
+
+  /**
+   * Gives an id to each write that the parser has left with `DERIVED_ID_PREFIX` and its position. Its
+   * canonical id has its rank among the sorted operations instead, so that their order does not matter.
+   */
+  async withBatchIds(
+    parsed: readonly (BatchItem | KvError)[],
+    { body, denials, timeoutMs }: SentBatch,
+  ): Promise<(BatchItem | KvError)[]> {
+    const lacksId = (item: BatchItem, at: number): boolean =>
+      item.kind === "write" && item.writeId === `${DERIVED_ID_PREFIX}:${at}`;
+    const ranked = parsed
+      .flatMap((item, at) => {
+        if (item instanceof KvError) return [];
+        const meant = lacksId(item, at) ? { ...item, writeId: undefined } : item;
+        return { item, at, meaning: meaningOf(meant, item.kind) };
+      })
+      .toSorted((a, b) => Number(a.meaning > b.meaning) - Number(a.meaning < b.meaning));
+    const meanings = ranked.map(({ meaning }) => meaning);
+    const [canonical, verbatim] = [this.#canonicalId("batch", meanings), this.#verbatimId(body)];
+    const identified = [...parsed];
+    const identify = async ([rank, { item, at }]: [number, (typeof ranked)[number]]) => {
+      if (item.kind === "read" || !lacksId(item, at) || denials[at] !== undefined) return;
+      identified[at] = { ...item, writeId: parseWriteId(`${canonical}:${rank}`) };
+      if (verbatim === undefined) return;
+      const former = { ...item, writeId: parseWriteId(`${verbatim}:${at}`) };
+      try {
+        if (await this.#needs({ ...former, timeoutMs })) identified[at] = former;
+      } catch (error) {
+        if (!(error instanceof KvError)) throw error;
+        identified[at] = error;
+      }
+    };
+    const entries = [...ranked.entries()];
+    while (entries.length > 0) await Promise.all(entries.splice(0, LOOKUPS_MAX).map(identify));
+    return identified;
+  }
+
+  #canonicalId(route: string, meanings: readonly string[]): WriteId {
+    return parseWriteId(CANONICAL_ID_PREFIX + hashOf([...this.#scope, route, meanings.toSorted()]));
+  }
+
+  /** @returns undefined if no attempt can have one */
+  #verbatimId(body: Uint8Array | undefined): WriteId | undefined {
+    if (!mayHaveVerbatimId(this.#modules.view.clusterConfig, Date.now())) return undefined;
+    const fields = [...this.#scope, ...verbatimFieldsOf(this.#request)];
+    return parseWriteId(DERIVED_ID_PREFIX + hashOf(fields, body));
+  }
+
+  #needs(lookup: WriteIdLookup): Promise<boolean> {
+    return this.#modules.operations.needsVerbatimId(lookup);
+  }
 }
 
 /**

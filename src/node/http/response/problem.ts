@@ -1,6 +1,7 @@
 import { ERROR_DOCS } from "../../../core/error-docs.ts";
 import type { KvError } from "../../../core/errors.ts";
 import { keyJson } from "./key-json.ts";
+import { REPLAYED_HEADER } from "./replayed-header.ts";
 
 // Turns a KvError into the body and headers of an error response.
 
@@ -50,6 +51,7 @@ export function problemHeaders(error: KvError): string[] {
   if (error.data.retryAfterMs !== undefined) {
     headers.push("Retry-After", String(Math.ceil(error.data.retryAfterMs / 1_000)));
   }
+  if (error.data.isReplay === true) headers.push(...REPLAYED_HEADER);
   if (error.data.allow !== undefined) headers.push("Allow", error.data.allow);
   if (error.data.deleted === true) headers.push("KV-Deleted", "true");
   if (error.data.context !== undefined) headers.push("KV-Context", error.data.context);

@@ -1,4 +1,6 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { DERIVED_ID_PREFIX } from "../../../core/attempts/derived-id.ts";
+import { parseWriteId } from "../../../core/ids.ts";
 import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX } from "../../../core/limits/batch-limits.ts";
 import { KvError } from "../../../core/errors.ts";
 import { inDoubt } from "../../../core/in-doubt.ts";
@@ -7,11 +9,12 @@ import type { BatchItem, BatchResult } from "../../../ports/operations.ts";
 import { BatchItemParser, itemsOf } from "../request/batch-items.ts";
 import { readBody, timeoutLeft } from "../request-body.ts";
 import { checkDigests } from "../request/digests.ts";
-import { derivedWriteIdOf } from "../request/idempotency-key.ts";
+import { IdempotencyKey } from "../request/idempotency-key.ts";
 import type { Exchange } from "../exchange.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/parameters.ts";
 import { batchBody } from "../response/batch-body.ts";
+import { REPLAYED_HEADER } from "../response/replayed-header.ts";
 import { splitTarget } from "../request/target.ts";
 import type { RouteModules } from "./route.ts";
 
@@ -49,21 +52,29 @@ export async function handleBatch(
   const rawItems = itemsOf(body, { what: "batch", field: "operations", max: BATCH_ITEMS_MAX });
   charge(exchange, rawItems, attempt);
   const { sentAfter } = exchange;
-  const derivedId = derivedWriteIdOf(exchange, view, body);
+  const idempotencyKey = IdempotencyKey.of(exchange, { operations, view });
+  // A derived id depends on all operations, so they are parsed with its prefix in its place.
   const sent =
-    derivedId === undefined ? { writeId, attempt } : { writeId: derivedId, attempt: attempt ?? 1 };
+    idempotencyKey === undefined
+      ? { writeId, attempt }
+      : { writeId: parseWriteId(DERIVED_ID_PREFIX), attempt: attempt ?? 1 };
   const parser = new BatchItemParser(
     { writeId: sent.writeId, attempt: sent.attempt, sentAfter, arrival: exchange },
     { requestId, traceparent, span, user },
   );
   const isLarge = body.length > ONE_TURN_BYTES_MAX;
   // `parsed` has an entry for every operation. `items` has only the valid and permitted ones, which are run.
-  const parsed: (BatchItem | KvError)[] = [];
+  let parsed: (BatchItem | KvError)[] = [];
   const items: BatchItem[] = [];
   for (const operation of rawItems) {
     if (isLarge && parsed.length % ITEMS_PER_TURN === ITEMS_PER_TURN - 1) await nextTurn();
-    const item = parseAndAuthorize(operation, parsed.length, parser, exchange);
-    parsed.push(item);
+    parsed.push(parseItem(operation, parsed.length, parser));
+  }
+  const denials = parsed.map((item) => denialOf(item, exchange));
+  if (idempotencyKey !== undefined)
+    parsed = await idempotencyKey.withBatchIds(parsed, { body, denials, timeoutMs });
+  parsed = parsed.map((item, at) => denials[at] ?? item);
+  for (const item of parsed) {
     if (item instanceof KvError) continue;
     items.push(item);
     diagnostics.hotKeys.count(item.bucket, item.key, item.kind === "read" ? "reads" : "writes");
@@ -83,6 +94,8 @@ export async function handleBatch(
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
   // How many operations of a batch this node starts at once. Clients size their batches by it.
   headers.push("KV-Batch-Concurrency", String(BATCH_ITEMS_MAX));
+  if (results.some((one) => one.kind === "write" && one.result.isReplay === true))
+    headers.push(...REPLAYED_HEADER);
   exchange.respond(207, headers, await batchBody(responses, requestId));
 }
 
@@ -104,17 +117,25 @@ function charge(
 }
 
 /** An error in one operation is the result of that operation alone. */
-function parseAndAuthorize(
+function parseItem(
   operation: unknown,
   position: number,
   parser: BatchItemParser,
-  { access }: Exchange,
 ): BatchItem | KvError {
   try {
-    const item = parser.parse(operation, position);
-    const { kind, bucket, key } = item;
+    return parser.parse(operation, position);
+  } catch (error) {
+    if (error instanceof KvError) return error;
+    throw error;
+  }
+}
+
+function denialOf(item: BatchItem | KvError, { access }: Exchange): KvError | undefined {
+  if (item instanceof KvError) return undefined;
+  const { kind, bucket, key } = item;
+  try {
     access.authorize({ role: kind === "write" ? "writer" : "reader", bucket, key });
-    return item;
+    return undefined;
   } catch (error) {
     if (error instanceof KvError) return error;
     throw error;

@@ -1,3 +1,4 @@
+import { DERIVED_ID_PREFIX } from "../../../core/attempts/derived-id.ts";
 import { KvError } from "../../../core/errors.ts";
 import { msOfTimestamp } from "../../../core/hlc.ts";
 import type { BucketName } from "../../../core/ids.ts";
@@ -17,12 +18,13 @@ import {
   isConditionalRead,
 } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
-import { derivedWriteIdOf } from "../request/idempotency-key.ts";
+import { IdempotencyKey } from "../request/idempotency-key.ts";
 import { isLabelled } from "../../../core/version/strong/lease-label.ts";
 import type { Allowance } from "../access/user-rates.ts";
 import type { Exchange } from "../exchange.ts";
 import { isExplainRequest, explainKey } from "./explain-route.ts";
 import type { HttpDates } from "../response/http-dates.ts";
+import { REPLAYED_HEADER } from "../response/replayed-header.ts";
 import { keyNotFound } from "../response/key-not-found.ts";
 import {
   attemptOf,
@@ -64,7 +66,6 @@ const NO_CACHE_HEADER = ["Cache-Control", "no-cache"];
 interface ParsedWrite extends WriteRequest {
   content: WriteRequest["content"];
   timeoutMs: WriteRequest["timeoutMs"];
-  writeId: WriteRequest["writeId"];
 }
 
 const OPERATION_BY_METHOD: ReadonlyMap<string | undefined, KeyOperation> = new Map(
@@ -226,17 +227,13 @@ function respondWithVersion(
   exchange.respond(200, headers, content.value);
 }
 
-async function putKey(
-  exchange: Exchange,
-  target: KeyTarget,
-  { operations, view }: RouteModules,
-): Promise<void> {
+async function putKey(exchange: Exchange, target: KeyTarget, modules: RouteModules): Promise<void> {
   const { request } = exchange;
   rejectPartialWrite(request);
   const requested = writeRequestOf(exchange, target, parseQuery(target.query, "put"));
   checkLeaseCondition(requested.lease, requested.condition);
   // Returns the limits for the body. It is a promise only if the node must first wait for the newest configuration.
-  const limitsOrWait = operations.checkPut(requested);
+  const limitsOrWait = modules.operations.checkPut(requested);
   const limits = limitsOrWait instanceof Promise ? await limitsOrWait : limitsOrWait;
   const contentType = contentHeaderOf(request, "content-type");
   const contentEncoding = contentHeaderOf(request, "content-encoding");
@@ -247,23 +244,19 @@ async function putKey(
   const value = await readBody(exchange, limits);
   checkDigests(request, value);
   requested.content = { value, contentType, contentEncoding };
-  requested.writeId = derivedWriteIdOf(exchange, view, value) ?? requested.writeId;
   requested.timeoutMs = timeoutLeft(exchange, limits.timeoutMs);
 
-  exchange.timing.begin("quorum");
-  const result = await preventProxyRetry(requested, operations.write(requested));
+  const result = await write(exchange, requested, modules);
   exchange.respond(204, writtenHeaders(result));
 }
 
 async function deleteKey(
   exchange: Exchange,
   target: KeyTarget,
-  { operations, view }: RouteModules,
+  modules: RouteModules,
 ): Promise<void> {
   const requested = writeRequestOf(exchange, target, parseQuery(target.query, "delete"));
-  requested.writeId = derivedWriteIdOf(exchange, view) ?? requested.writeId;
-  exchange.timing.begin("quorum");
-  const result = await preventProxyRetry(requested, operations.write(requested));
+  const result = await write(exchange, requested, modules);
   exchange.respond(204, writtenHeaders(result));
 }
 
@@ -271,31 +264,28 @@ async function deleteKey(
 async function touchKey(
   exchange: Exchange,
   target: KeyTarget,
-  { operations, view }: RouteModules,
+  modules: RouteModules,
 ): Promise<void> {
   const parameters = parseQuery(target.query, "touch");
   const update = touchOf(parameters);
   const requested = writeRequestOf(exchange, target, parameters);
-  requested.writeId = derivedWriteIdOf(exchange, view) ?? requested.writeId;
-  exchange.timing.begin("quorum");
-  const result = await preventProxyRetry(requested, operations.write({ ...requested, update }));
+  const result = await write(exchange, { ...requested, update }, modules);
   exchange.respond(204, writtenHeaders(result));
 }
 
 async function incrementKey(
   exchange: Exchange,
   target: KeyTarget,
-  { operations, view }: RouteModules,
+  modules: RouteModules,
 ): Promise<void> {
   const { headers } = exchange.request;
   const parameters = parseQuery(target.query, "increment");
   const requested = writeRequestOf(exchange, target, parameters);
-  const derivedId = derivedWriteIdOf(exchange, view);
-  requested.writeId = derivedId ?? requested.writeId;
+  const idempotencyKey = IdempotencyKey.of(exchange, modules);
   // With a write id but no number, an increment needs a retry's write history. An Idempotency-Key must work without.
-  const isNumbered = headers["kv-attempt"] !== undefined || derivedId !== undefined;
+  const isNumbered = headers["kv-attempt"] !== undefined || idempotencyKey !== undefined;
   const update = incrementOf(parameters, {
-    writeId: requested.writeId,
+    writeId: idempotencyKey === undefined ? requested.writeId : DERIVED_ID_PREFIX,
     attempt: isNumbered ? requested.attempt : undefined,
     // An ETag that the client saw before its first attempt. No attempt can have been counted earlier than that.
     after: headers["kv-after"]?.toString(),
@@ -306,10 +296,24 @@ async function incrementKey(
     tooLarge: () =>
       new KvError("request-invalid", "an increment takes no body: give the number in ?increment=N"),
   });
-  exchange.timing.begin("quorum");
-  const result = await preventProxyRetry(requested, operations.write({ ...requested, update }));
+  const result = await write(exchange, { ...requested, update }, modules);
   const typed = [...writtenHeaders(result), "Content-Type", "text/plain"];
   exchange.respond(200, typed, String(result.counter));
+}
+
+/** Runs the write, under the id that its `Idempotency-Key` stands for if it has one. */
+function write(
+  exchange: Exchange,
+  requested: WriteRequest,
+  modules: RouteModules,
+): Promise<WriteResult> {
+  const { operations } = modules;
+  exchange.timing.begin("quorum");
+  const derivedId = IdempotencyKey.of(exchange, modules)?.idOfWrite(requested);
+  const writing =
+    derivedId?.then((writeId) => operations.write({ ...requested, writeId })) ??
+    operations.write(requested);
+  return preventProxyRetry(requested, writing);
 }
 
 /**
@@ -390,6 +394,7 @@ function writtenHeaders(result: WriteResult): string[] {
   ];
   if (expiresAt !== undefined) headers.push("KV-Expires-At", new Date(expiresAt).toISOString());
   if (removed !== undefined) headers.push("KV-Removed", String(removed));
+  if (result.isReplay === true) headers.push(...REPLAYED_HEADER);
   return headers;
 }
 

@@ -8,12 +8,13 @@ import { itemsOf } from "../request/batch-items.ts";
 import { readBody, timeoutLeft } from "../request-body.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
-import { derivedWriteIdOf } from "../request/idempotency-key.ts";
+import { IdempotencyKey } from "../request/idempotency-key.ts";
 import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/parameters.ts";
 import type { RequestHead } from "../request/request-head.ts";
 import { splitTarget } from "../request/target.ts";
 import { parseKeys, parseOperations } from "../request/transaction-items.ts";
 import { batchBody } from "../response/batch-body.ts";
+import { REPLAYED_HEADER } from "../response/replayed-header.ts";
 import type { RouteModules } from "./route.ts";
 
 const JSON_HEADERS = ["Content-Type", "application/json", "Cache-Control", "no-store"];
@@ -28,19 +29,27 @@ export async function handleTransaction(exchange: Exchange, modules: RouteModule
     access.authorize({ role: write === undefined ? "reader" : "writer", bucket, key });
   for (const { bucket, key, write } of operations)
     modules.diagnostics.hotKeys.count(bucket, key, write === undefined ? "reads" : "writes");
-  const derivedId = derivedWriteIdOf(exchange, modules.view, body);
+  const traced = { requestId, traceparent, span, user };
+  const idempotencyKey = IdempotencyKey.of(exchange, modules);
+  const derivedId =
+    idempotencyKey &&
+    (await idempotencyKey.idOfTransaction(operations, body, { ...traced, timeoutMs }));
   const writeId = derivedId ?? sentId;
   const attempt = derivedId === undefined ? attemptFor(operations, request) : attemptOf(request);
   const sent = { writeId, attempt, sentAfter, arrival: exchange, timeoutMs };
   const result = await modules.operations
-    .transact({ operations, ...sent, requestId, traceparent, span, user })
+    .transact({ operations, ...sent, ...traced })
     .catch((error: unknown) => {
       throw withKey(error, operations);
     });
   const { version } = result;
   const written = version && { etag: etagOf(version), fencingToken: version.timestamp };
   const json = JSON.stringify({ writeId: result.writeId, ...written });
-  exchange.respond(200, [...JSON_HEADERS], `${json}\n`);
+  exchange.respond(
+    200,
+    [...JSON_HEADERS, ...(result.isRepeated ? REPLAYED_HEADER : [])],
+    `${json}\n`,
+  );
 }
 
 /** `POST /v1/transaction/read`: what several keys held at one moment, as the results of a batch. */

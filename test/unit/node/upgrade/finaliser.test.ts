@@ -166,7 +166,7 @@ describe("an upgrade", () => {
     await cluster.time.advance(FINALISE_AFTER_MS - 10_000);
     expect(finalisations(cluster)).toEqual([finalisation, finalisation, finalisation]);
     await cluster.time.advance(20_000);
-    const now = { ...finalisation, release: FORMAT_RELEASE };
+    const now = { ...finalisation, release: FORMAT_RELEASE, upgradedAtMs: expect.any(Number) };
     expect(finalisations(cluster)).toEqual([now, now, now]);
   });
 

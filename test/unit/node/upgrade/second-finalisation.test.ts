@@ -183,7 +183,7 @@ describe.skipIf(!needsPreviousReleases()).each([
     for (const node of cluster.nodes) await restart(cluster, node, Node);
     await cluster.run(cluster.node(2).change(FINALISE));
     for (const { clusterConfig } of cluster.nodes) {
-      expect(clusterConfig.finalisation).toEqual({ release: FORMAT_RELEASE, identity });
+      expect(clusterConfig.finalisation).toMatchObject({ release: FORMAT_RELEASE, identity });
     }
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n3.stop());

@@ -1,51 +1,117 @@
 import { Socket } from "node:net";
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../../src/core/encoding/bytes.ts";
-import { derivedWriteIdOf } from "../../../../../src/node/http/request/idempotency-key.ts";
+import type { WriteRequest } from "../../../../../src/ports/operations.ts";
+import { conditionOf } from "../../../../../src/node/http/request/conditions.ts";
+import { IdempotencyKey } from "../../../../../src/node/http/request/idempotency-key.ts";
+import { parseQuery } from "../../../../../src/node/http/request/parameters.ts";
+import { parseKeyTarget } from "../../../../../src/node/http/request/target.ts";
+import { parseOperations } from "../../../../../src/node/http/request/transaction-items.ts";
 import { INITIAL_CONFIG } from "../api.ts";
 
 const UUID = "7f3c2a10-5b1e-4c7d-9a44-0e8f6d2b1c55";
+const VERBATIM_ID = "idem.7a8c529ac1a67daba3ffc8b459264c89";
 
-function idOf({
+function finalisedAt(release: string, upgradedAtMs = 0) {
+  return {
+    ...INITIAL_CONFIG,
+    finalisation: { release, identity: "0123456789abcdef", upgradedAtMs },
+  };
+}
+
+/** Its coordinator prefers any verbatim id that it is asked about. */
+function received({
   key = "payment-17",
   user = "ann",
-  method = "PUT",
   url = "/v1/kv/b/k?ttl=5&lease",
-  body = "v",
   more = {},
   clusterConfig = INITIAL_CONFIG,
 } = {}) {
   const sent = Object.entries<string>({ "Idempotency-Key": key, ...more });
   const headers = Object.fromEntries(sent.map(([name, value]) => [name.toLowerCase(), value]));
-  const head = { method, url, headers, rawHeaders: sent.flat(), httpVersion: "1.1" };
+  const head = { method: "PUT", url, headers, rawHeaders: sent.flat(), httpVersion: "1.1" };
   const request = { ...head, socket: new Socket() };
-  return derivedWriteIdOf({ request, user }, { clusterConfig }, utf8(body));
+  const modules = { operations: { needsVerbatimId: async () => true }, view: { clusterConfig } };
+  return { request, idempotencyKey: IdempotencyKey.of({ request, user }, modules) };
 }
 
-test("the derived id never changes, because a retry may reach another release", () => {
-  expect(idOf()).toMatchInlineSnapshot(`"idem.7a8c529ac1a67daba3ffc8b459264c89"`);
+async function idOf(change: Parameters<typeof received>[0] & { body?: string } = {}) {
+  const { request, idempotencyKey } = received(change);
+  const { bucket, key, query } = parseKeyTarget(request.url);
+  const { ttlSeconds, lease, w, timeoutMs, durability } = parseQuery(query, "put");
+  const contentType = request.headers["content-type"];
+  const content = { value: utf8(change.body ?? "v"), contentType, contentEncoding: undefined };
+  const options = { ttlSeconds, lease, w, timeoutMs, durability, condition: conditionOf(request) };
+  const write: WriteRequest = { bucket, key, content, ...options, writeId: undefined, attempt: 1 };
+  return idempotencyKey?.idOfWrite(write);
+}
+
+async function idOfTransaction(...operations: object[]) {
+  const { idempotencyKey } = received();
+  const request = { timeoutMs: undefined };
+  return idempotencyKey?.idOfTransaction(parseOperations(operations), utf8(""), request);
+}
+
+test("derived ids never change, because a retry may reach another release", async () => {
+  expect(await idOf({ clusterConfig: finalisedAt("0.9.0") })).toBe(VERBATIM_ID);
+  expect(await idOf()).toMatchInlineSnapshot(`"idem.c.a2a3b060ad844bbcb44f17b9d815e995"`);
+  const operations = [
+    { op: "increment", key: "a", by: 2, min: 0, max: 9, ttl: 5 },
+    { op: "put", key: "b", value: "v", contentType: "text/plain", keepTtl: true },
+    { op: "delete", key: "c", ifMatch: '"1"' },
+    { op: "check", key: "d", ifNoneMatch: "*" },
+  ];
+  expect(await idOfTransaction(...operations)).toMatchInlineSnapshot(
+    `"idem.c.2cc012d6ac50d86ffa0fc3db998e5200"`,
+  );
+});
+
+test("the verbatim id is considered only while a write from before finalisation may be repeated", async () => {
+  const idAfter = (minutes: number) =>
+    idOf({ clusterConfig: finalisedAt("0.10.0", Date.now() - minutes * 60_000) });
+  expect([await idAfter(10), await idAfter(16)]).toEqual([VERBATIM_ID, await idOf()]);
+});
+
+test("transactions that differ in any field are different writes", async () => {
+  const ids = await Promise.all(
+    [
+      ...[{}, { by: 2 }, { min: 0 }, { max: 0 }, { ttl: 1 }].map((it) => ({
+        op: "increment",
+        ...it,
+      })),
+      ...[{}, { value: "v" }, { keepTtl: true }, { ttl: 1 }, { contentEncoding: "br" }].map(
+        (it) => ({ op: "put", value: "", ...it }),
+      ),
+      ...["check", "delete"].flatMap((op) => [
+        { op, ifMatch: "*" },
+        { op, ifNoneMatch: "*" },
+      ]),
+    ].map((fields) => idOfTransaction({ key: "k", ...fields })),
+  );
+  expect(new Set(ids).size).toBe(ids.length);
 });
 
 test.for([
   { key: '"payment-17"' },
   { url: "/v1/kv/b/k?lease&timeout=9&w=all&ttl=5" },
+  { url: "/v1/kv/b/%6b?ttl=5.0&lease=true" },
+  { url: "/v1/kv64/b/aw?ttl=5&lease" },
   { more: { "KV-Write-Id": "proxy.1", "KV-Attempt": "2" } },
-])("%j is the same write", (change) => {
-  expect(idOf(change)).toBe(idOf());
+])("%j is the same write", async (change) => {
+  expect(await idOf(change)).toBe(await idOf());
 });
 
 test.for([
   { key: '"ä, '.repeat(1_000) },
   { user: "bob" },
-  { method: "PATCH" },
   { url: "/v1/kv/b/other?ttl=5&lease" },
   { url: "/v1/kv/b/k?ttl=6&lease" },
   { body: "w" },
   { more: { "If-Match": '"1"' } },
   { more: { "Content-Type": "text/plain" } },
-])("another key, user or request is another write (%#)", (change) => {
-  expect(idOf(change)).toBeDefined();
-  expect(idOf(change)).not.toBe(idOf());
+])("another key, user or request is another write (%#)", async (change) => {
+  expect(await idOf(change)).toBeDefined();
+  expect(await idOf(change)).not.toBe(await idOf());
 });
 
 test.for([
@@ -53,13 +119,12 @@ test.for([
   { key: '""' },
   { more: { "KV-Write-Id": UUID } },
   { more: { "KV-Request-Id": "r", "KV-Write-Id": UUID } },
-])("the header is ignored with %j", (change) => {
-  expect(idOf(change)).toBeUndefined();
+])("the header is ignored with %j", async (change) => {
+  expect(await idOf(change)).toBeUndefined();
 });
 
-test("a proxy's id stays while nodes of an earlier release may use it", () => {
-  const finalisation = { release: "0.7.0", identity: "0123456789abcdef" };
-  const clusterConfig = { ...INITIAL_CONFIG, finalisation };
-  expect(idOf({ clusterConfig })).toBe(idOf());
-  expect(idOf({ clusterConfig, more: { "KV-Write-Id": "proxy.1" } })).toBeUndefined();
+test("a proxy's id stays while nodes of an earlier release may use it", async () => {
+  const clusterConfig = finalisedAt("0.7.0");
+  expect(await idOf({ clusterConfig })).toBe(VERBATIM_ID);
+  expect(await idOf({ clusterConfig, more: { "KV-Write-Id": "proxy.1" } })).toBeUndefined();
 });
