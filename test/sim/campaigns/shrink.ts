@@ -15,6 +15,7 @@ const SHARES = [
   "retryShare",
   "repeatShare",
   "reuseShare",
+  "derivedIdShare",
   "ttlShare",
 ] as const;
 

@@ -25,6 +25,7 @@ import {
 } from "../scenario/scenario.ts";
 import { WALL_MS, type World } from "../world/world.ts";
 import { weakestR } from "./weakest-r.ts";
+import { sendAttempt } from "./derived-ids.ts";
 
 /**
  * A client gives up this long after the deadline if it has no response. The outcome is then
@@ -175,7 +176,14 @@ export function attempt(
     const respond: typeof end = isResponseLost ? () => sometimes.note("a response was lost") : end;
     const session = token?.text;
     const send = (operations: KeyOperations): void =>
-      void perform(world, { plan, operations, session, sentAfter: startedAt }).then(
+      void sendAttempt(world, plan, (number) =>
+        perform(world, {
+          plan: { ...plan, attempt: number },
+          operations,
+          session,
+          sentAfter: startedAt,
+        }),
+      ).then(
         (reported) => {
           respond("ok", reported);
         },

@@ -6,6 +6,7 @@ import type { Client } from "./client.ts";
 import { Collections } from "./collections.ts";
 import { Conditions, presentAfter } from "./conditions.ts";
 import { Contexts } from "./contexts.ts";
+import { writeIdFor } from "./derived-ids.ts";
 import { Failover, isRetriable, nextAttemptNumber } from "./failover.ts";
 import { NO_VERSION } from "../../../src/test-bench/workload/etags.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
@@ -138,7 +139,7 @@ export class Workload {
 
   #nextId(): string {
     this.#begun += 1;
-    return `${this.#world.scenario.seed}.${this.#begun}`;
+    return writeIdFor(this.#world, `${this.#world.scenario.seed}.${this.#begun}`);
   }
 
   async #get(client: Client, plan: Plan): Promise<Operation> {

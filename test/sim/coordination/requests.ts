@@ -8,6 +8,7 @@ import type { Version } from "../../../src/core/version/version.ts";
 import type { Operations, WriteRequest, WriteResult } from "../../../src/ports/operations.ts";
 import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { RESPONSE_GRACE_MS } from "../clients/attempt.ts";
+import { isDerivedId, sendAttempt, writeIdFor } from "../clients/derived-ids.ts";
 import { RETRY_MS_MAX } from "../scenario/coordination-scenario.ts";
 import { pickOf } from "../scenario/scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
@@ -22,6 +23,8 @@ const LATE_RETRY_SHARE = 0.2;
 const LATE_RETRY_MS = 1_500;
 /** The longest time by which a duplicate follows or overtakes the first attempt. */
 const DUPLICATE_MS_MAX = 100;
+/** A derived id differs from others only when attempts overlap, and most when the key changes between their arrivals. */
+const DERIVED_ID_DUPLICATES = { duplicateShare: 0.5, duplicateMsMax: 400 };
 
 export interface Caller {
   readonly number: number;
@@ -71,7 +74,7 @@ export class Requests<A extends Attempt> {
 
   nextWriteId(): string {
     this.#writes += 1;
-    return `w${this.#writes}`;
+    return writeIdFor(this.#world, `w${this.#writes}`);
   }
 
   get(
@@ -117,16 +120,29 @@ export class Requests<A extends Attempt> {
       sent += 1;
       const attempt = sent;
       const timeoutMs = Math.min(this.#timeoutMs(caller), Math.ceil(until - time.now()));
+      const sentAfter = time.now();
+      const { writeId } = write.fields;
       return this.#attempt(caller, machine, {
-        ...exchangeOf(write, { attempt, timeoutMs, sentAfter: time.now() }),
+        ...write,
+        timeoutMs,
         delayMs,
+        perform: (operations, hasLeft) =>
+          sendAttempt(this.#world, { attempt, writeId }, (number) =>
+            exchangeOf(write, { attempt: number, timeoutMs, sentAfter }).perform(
+              operations,
+              hasLeft,
+            ),
+          ),
       });
     };
     const attempts: A[] = [];
     let last: A;
-    if (rng.fraction() < (scenario.coordination?.duplicateShare ?? 0)) {
+    const duplicates = isDerivedId(write.fields.writeId)
+      ? DERIVED_ID_DUPLICATES
+      : scenario.coordination;
+    if (rng.fraction() < (duplicates?.duplicateShare ?? 0)) {
       sometimes.note("two attempts of a write were in flight together");
-      const longest = scenario.coordination?.duplicateMsMax ?? DUPLICATE_MS_MAX;
+      const longest = duplicates?.duplicateMsMax ?? DUPLICATE_MS_MAX;
       const delayMs = (): number => pickOf(rng, [0, longest]) * rng.fraction();
       const both = [
         send(first, delayMs()),

@@ -110,6 +110,8 @@ export interface Scenario {
   readonly repeatShare: number;
   /** Share of writes whose id is reused with different content, which is invalid. */
   readonly reuseShare: number;
+  /** Share of writes whose id stands for an `Idempotency-Key`. */
+  readonly derivedIdShare?: number | undefined;
   /** Share of puts whose version expires after a few seconds. */
   readonly ttlShare: number;
   /**
@@ -278,9 +280,26 @@ export function generateScenario(
       if (canUnmount(drawn)) return withUnmounts({ ...drawn, ...pace });
     }
   }
-  const scenario = generateWanted(seed, rng, wanted);
+  const scenario = withDerivedIds(
+    generateWanted(seed, rng, wanted),
+    rng.fork("derived ids"),
+    wanted,
+  );
   const isDrawn = wanted.workload === undefined && rng.fork("unmounts").fraction() < UNMOUNTS_SHARE;
   return isDrawn && canUnmount(scenario) ? withUnmounts(scenario) : scenario;
+}
+
+/** Not in upgrade runs: until finalisation, the HTTP API derives other ids. */
+function withDerivedIds(
+  scenario: Scenario,
+  rng: SeededRng,
+  { workload }: ScenarioConstraints,
+): Scenario {
+  const isAboutRetries =
+    workload === "retries" || workload === "transactions" || workload === "increment";
+  if (scenario.upgrade !== undefined || (workload !== undefined && !isAboutRetries))
+    return scenario;
+  return { ...scenario, derivedIdShare: pickOf(rng, [0, 0.5, 1]) };
 }
 
 /** An interim directory is a disk that gets lost, so every write must be on another one. Release 0.8.0 does not heal. */

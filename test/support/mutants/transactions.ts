@@ -151,6 +151,17 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     find: "const contentHash = isRetry ?",
     replace: "const contentHash = false ?",
   },
+  "derived-id-rejection-not-recorded": {
+    breaks: "a transaction with an Idempotency-Key commits after its repeat was rejected",
+    seeds: 20,
+    first: 7,
+    mode: "strong",
+    workload: "transactions",
+    checkers: ["strict-serializable"],
+    file: RUN,
+    find: "mayBeRetry(write)",
+    replace: "write.isRetry === true",
+  },
   "replay-without-catching-up": {
     breaks: "a retry is acknowledged while a key still lacks its version",
     file: RUN,

@@ -1,5 +1,6 @@
 import { grouped } from "../../../../src/test-bench/checker/grouped.ts";
 import type { Transaction } from "../../../../src/test-bench/checker/transaction.ts";
+import { isDerivedId } from "../../clients/derived-ids.ts";
 import type { TransactionAttempt } from "./sender.ts";
 
 /** The attempts as the checker takes them. */
@@ -20,11 +21,11 @@ export function historyOf(attempts: readonly TransactionAttempt[]): readonly Tra
 
 /**
  * A transaction's rejection holds for all of its attempts. The exception is that of a first attempt, which is not
- * recorded: a client that has sent a retry meanwhile must ignore it.
+ * recorded: a client that has sent a retry meanwhile must ignore it. A derived id has no such exception.
  */
 function rulesOutOthers(rejected: TransactionAttempt, all: readonly TransactionAttempt[]): boolean {
   const { kind, call, end = Infinity } = rejected;
-  const isFirst = all.every((it) => it.call >= call);
+  const isFirst = !isDerivedId(rejected.writeId) && all.every((it) => it.call >= call);
   const isOvertaken = all.some((it) => it !== rejected && it.call < end);
   return kind === "transaction" && !(isFirst && isOvertaken);
 }

@@ -66,9 +66,9 @@ export class Sender {
         const { version, isRepeated } = await node.transact({ ...attempt, operations, writeId });
         return { token: version?.timestamp, isRepeated };
       },
-      failed: ({ data, message }) => ({
+      failed: ({ data }) => ({
         failedIndex: data.index,
-        isRepeated: message.includes("in an earlier attempt"),
+        isRepeated: data.isReplay === true,
       }),
     });
   }

@@ -1,4 +1,5 @@
-import { parseBucketName } from "../../../../src/core/ids.ts";
+import { CANONICAL_ID_PREFIX } from "../../../../src/core/attempts/derived-id.ts";
+import { parseBucketName, parseWriteId } from "../../../../src/core/ids.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 import { ABSENT, at, put } from "../../../unit/coordinator/transactions/support.ts";
@@ -43,21 +44,12 @@ export const TRANSACTION_RETRIES: readonly Schedule[] = [
   {
     name: "a delayed first attempt does not commit after its retry was rejected",
     catches: ["rejection-not-recorded"],
-    run: async () => {
-      const { stage, primary, secondary, hold, send, read } = await openScene();
-      const { cluster, a } = stage;
-      const operations = [{ ...at(primary), condition: ABSENT }, put(secondary, "new")];
-      await cluster.run(a.put(primary, "taken"));
-      const lock = hold("lock", primary);
-      const first = send(operations);
-      const retry = await cluster.run(send(operations, { attempt: 2, via: a }));
-      await cluster.run(a.delete(primary));
-      lock.release();
-      for (const result of [retry, await cluster.run(first)])
-        stage.expect(result === "condition-unmet", "Both attempts are rejected.");
-      stage.expect((await read(secondary)) === undefined, "Nothing is written.");
-      return stage.end();
-    },
+    run: () => overtakeWithRejection("t", 2),
+  },
+  {
+    name: "a delayed attempt with a derived id does not commit after its unnumbered repeat was rejected",
+    catches: ["derived-id-rejection-not-recorded"],
+    run: () => overtakeWithRejection(`${CANONICAL_ID_PREFIX}t`, 1),
   },
   {
     name: "a retry with another primary key is not acknowledged while a key lacks its version",
@@ -93,3 +85,24 @@ export const TRANSACTION_RETRIES: readonly Schedule[] = [
     },
   },
 ];
+
+/** @param attempt the number of the second attempt */
+async function overtakeWithRejection(
+  writeId: string,
+  attempt: number,
+): ReturnType<Schedule["run"]> {
+  const id = { writeId: parseWriteId(writeId) };
+  const { stage, primary, secondary, hold, send, read } = await openScene();
+  const { cluster, a } = stage;
+  const operations = [{ ...at(primary), condition: ABSENT }, put(secondary, "new")];
+  await cluster.run(a.put(primary, "taken"));
+  const lock = hold("lock", primary);
+  const first = send(operations, id);
+  const retry = await cluster.run(send(operations, { ...id, attempt, via: a }));
+  await cluster.run(a.delete(primary));
+  lock.release();
+  for (const result of [retry, await cluster.run(first)])
+    stage.expect(result === "condition-unmet", "Both attempts are rejected.");
+  stage.expect((await read(secondary)) === undefined, "Nothing is written.");
+  return stage.end();
+}
