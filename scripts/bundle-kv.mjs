@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { build } from "esbuild";
 import { writeLicences } from "./bundle/licences.mjs";
 import { writeMetafile } from "./bundle/metafile.mjs";
-import { partsOfUndici } from "./bundle/undici.mjs";
+import { partsOfUndici, requiredHttp } from "./bundle/undici.mjs";
 import { root } from "./root.mjs";
 
 const outdir = join(root, "dist", "kv");
@@ -26,7 +26,7 @@ const { metafile } = await build({
   // level locates its native addon relative to its install directory. supports-color is optional for
   // ioredis' debug output, and only the development tools install it.
   external: ["level", "supports-color"],
-  plugins: [partsOfUndici],
+  plugins: [partsOfUndici, requiredHttp],
   // CommonJS packages call `require` for Node's built-in modules.
   banner: {
     js: 'import { createRequire as requireFrom } from "node:module";\nconst require = requireFrom(import.meta.url);',

@@ -23,3 +23,19 @@ export const partsOfUndici = {
     }));
   },
 };
+
+/**
+ * Since Node.js 22, `node:http` has getters for WebSocket classes, which load Node's own copy of undici. An `import`
+ * calls every getter, which takes a third of the time of `kv --version`. `require` calls none.
+ */
+export const requiredHttp = {
+  name: "required-http",
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^node:http$/ }, ({ kind }) =>
+      kind === "import-statement" ? { path: "http", namespace: "required" } : undefined,
+    );
+    onLoad({ filter: /^http$/, namespace: "required" }, () => ({
+      contents: 'module.exports = require("node:http");',
+    }));
+  },
+};
