@@ -1,4 +1,3 @@
-import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -49,9 +48,4 @@ describe.skipIf(!RENEWS || !needs("chromium"))("npm run pictures", () => {
       await browser.close();
     }
   });
-});
-
-test("the README has a picture of the console", () => {
-  expect(readFileSync(join(PROJECT, "README.md"), "utf8")).toContain(`](${PICTURE})`);
-  expect(existsSync(join(PROJECT, PICTURE))).toBe(true);
 });

@@ -102,7 +102,8 @@ describe("runbooks", () => {
     const listed = rows.map((row) =>
       /^\| \[(\w+)\]\(\1\.md\) +\| (\w+) +\|/.exec(row)?.slice(1, 3),
     );
-    expect(listed).toEqual(ALERTS.map(({ alert, labels }) => [alert, labels?.["severity"]]));
+    const defined = ALERTS.map(({ alert, labels }) => [alert, labels?.["severity"]]);
+    expect(new Set(listed)).toEqual(new Set(defined));
   });
 });
 

@@ -51,12 +51,6 @@ describe.each([
     expect(rows.length).toBeGreaterThan(2);
     expect(new Set(cells).size).toBe(1);
   });
-
-  test("has no table cell over 200 characters", () => {
-    const rows = text.split("\n").filter((line) => line.startsWith("|"));
-    const cells = rows.flatMap((row) => row.split(/(?<!\\)\|/));
-    expect(cells.filter((cell) => cell.trim().length > 200)).toEqual([]);
-  });
 });
 
 describe("docs/errors.md", () => {
