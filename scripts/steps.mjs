@@ -69,6 +69,8 @@ export function build() {
 export const isBuildCurrent = () => hasRun(BUILD, hashOf(BUILD));
 /** Marks the install step as done, for callers that know that npm has just run it. */
 export const noteInstalled = () => note(INSTALL, hashOf(INSTALL));
+/** Marks the build as current, for a tree that was assembled around a finished one. */
+export const noteBuilt = () => note(BUILD, hashOf(BUILD));
 
 /** Runs the step unless its stamp file shows that it already ran with the same inputs. */
 function once(step) {
