@@ -1,4 +1,4 @@
-# Runs `npm test` on each platform. `.ci/run` has the static checks and the longer suites.
+# Runs `npm test` on each platform and version of Node.js. `.ci/run` has the static checks and the longer suites.
 name: test
 
 on:
@@ -20,6 +20,7 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, ubuntu-24.04-arm, macos-15]
+        node: [22, 24, 26]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
@@ -30,7 +31,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: ${{ matrix.node }}
           cache: npm
       - name: Install OpenSSL 3, which issues the tests' certificates
         if: runner.os == 'macOS'

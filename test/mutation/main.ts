@@ -62,7 +62,7 @@ async function* runArea(checkout: Checkout, area: Area, options: Options): Async
   const cpuSecondsMax = Math.ceil(HANG_FACTOR * unmutated.cpuSeconds);
   for (const { id, mutant } of mutants) {
     const isNamesake = (file: string): boolean =>
-      basename(file, ".test.ts") === basename(mutant.file, ".ts");
+      basename(file).split(".")[0] === basename(mutant.file, ".ts");
     const ordered = files.toSorted((a, b) => Number(isNamesake(b)) - Number(isNamesake(a)));
     console.log(describe(id, mutant));
     const { passed, reached, output } = await checkout.testMutant(mutant, ordered, cpuSecondsMax);

@@ -6,6 +6,9 @@ import { Groups } from "../../../../src/cli/rows/groups.ts";
 import { importRows } from "../../../../src/cli/rows/import-rows.ts";
 import { RowBuckets } from "../../../../src/cli/rows/row-buckets.ts";
 
+/** Running timers until none is left might never end, because other files share this worker. */
+const LONG_ENOUGH_MS = 60_000;
+
 beforeEach(() => void vi.useFakeTimers({ toFake: ["performance", "setTimeout"] }));
 afterEach(() => void vi.useRealTimers());
 
@@ -32,7 +35,7 @@ async function peakOf({ rows, value, writeMs }: { rows: number; value: string; w
     onDone: () => undefined,
   };
   const tally = importRows(entries(), { write }, options);
-  await vi.runAllTimersAsync();
+  await vi.advanceTimersByTimeAsync(LONG_ENOUGH_MS);
   expect((await tally).imported).toBe(rows);
   return peak;
 }
@@ -56,7 +59,7 @@ test("a full batch of rows is sent at once, but a partial batch waits for more r
   for (const bytes of [1, 1, 1, 6, 5]) void groups.add(bytes, bytes);
   await setImmediate();
   void groups.add(2, 2);
-  vi.runAllTimers();
+  vi.advanceTimersByTime(LONG_ENOUGH_MS);
   // The first batch reaches itemsMax, 6 + 5 would exceed bytesMax, and 5 waits long enough for 2 to join it.
   expect(started).toEqual([[1, 1, 1], [6], [5, 2]]);
 });
@@ -74,7 +77,7 @@ test("at the concurrency limit, batches of rows queue in order, and new rows joi
     if (item >= 3) await vi.advanceTimersByTimeAsync(10);
   }
   expect(started).toHaveLength(1);
-  await vi.runAllTimersAsync();
+  await vi.advanceTimersByTimeAsync(LONG_ENOUGH_MS);
   expect(started).toEqual([
     [1, 2, 3],
     [4, 5, 6],

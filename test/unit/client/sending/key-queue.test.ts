@@ -9,6 +9,9 @@ import { errorOf } from "../support.ts";
 const READ: KeyRequest = { access: "read", timeoutMs: 100 };
 const WRITE: KeyRequest = { access: "write", timeoutMs: 100 };
 
+/** Running timers until none is left might never end, because other files share this worker. */
+const LONG_ENOUGH_MS = 60_000;
+
 beforeEach(() => void vi.useFakeTimers({ now: 0 }));
 afterEach(() => void vi.useRealTimers());
 
@@ -20,7 +23,7 @@ function taskLasting(ms: number): () => Promise<number> {
 }
 
 async function finished<T>(calls: readonly Promise<T>[]): Promise<T[]> {
-  const [results] = await Promise.all([Promise.all(calls), vi.runAllTimersAsync()]);
+  const [results] = await Promise.all([Promise.all(calls), vi.advanceTimersByTimeAsync(LONG_ENOUGH_MS)]);
   return results;
 }
 

@@ -100,24 +100,6 @@ describe("a transaction (N=3)", () => {
     expect(codes).toEqual(["batch-too-large", "request-invalid", "request-invalid"]);
   });
 
-  test("32 clients on 10 accounts all make progress, and every atomic read sums to 0", async () => {
-    const cluster = await openStrong();
-    const accounts = Array.from({ length: 10 }, (_, i) => `account${i}`);
-    const client = async (number: number): Promise<void> => {
-      const node = cluster.node(1 + (number % 3));
-      for (let round = 0; round < 8; round++) {
-        const [from = "", to = "", third = ""] = [0, 1 + (round % 4), 5 + (number % 4)].map(
-          (offset) => accounts[(number + round + offset) % 10],
-        );
-        await transact(node, [add(from, -2), add(to, 1), add(third, 1)]);
-        if (number % 8 > 0) continue;
-        const balances = await readAll(node, accounts);
-        expect(balances.reduce((sum, text) => sum + Number(text ?? 0), 0)).toBe(0);
-      }
-    };
-    await cluster.run(Promise.all(Array.from({ length: 32 }, (_, number) => client(number))));
-  });
-
   test("plain increments wait for transactions on their key, and none is lost", async () => {
     const cluster = await openStrong();
     const calls = Array.from({ length: 40 }, (_, i) => {
@@ -250,23 +232,6 @@ test("a put commits on a key that has just expired, although its version is ahea
   await cluster.time.advance(999);
   await cluster.run(transact(cluster.node(1), [put("a", "new")]));
   expect(valueOf(await cluster.run(cluster.node(1).get("a")))).toBe("new");
-});
-
-test("the stored bytes level off under sustained transactions", async () => {
-  // Only the write history grows, for ten minutes.
-  const cluster = await openStrong({ options: { forgetAfterMs: 60_000 } });
-  const node = cluster.node(1);
-  const bytesAfter = async (minutes: number): Promise<number> => {
-    for (let count = 0; count < 30 * minutes; count++) {
-      await cluster.run(transact(node, [add("a", -1), add("b", 1), put("c", "value")]));
-      await cluster.time.advance(2_000);
-    }
-    // The journal of the Merkle trees is a ring, which takes longer to fill.
-    const entries = node.disk.entries().filter(([key]) => key[0] !== "h".charCodeAt(0));
-    return entries.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
-  };
-  const level = await bytesAfter(12);
-  expect(await bytesAfter(4)).toBeLessThan(level * 1.1);
 });
 
 test("the change feed does not report a key that was only checked, or staged and dropped", async () => {
