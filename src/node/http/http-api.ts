@@ -24,7 +24,7 @@ import { Exchange } from "./exchange.ts";
 import { Handshakes } from "./handshakes.ts";
 import { HttpDates } from "./response/http-dates.ts";
 import type { Authenticator } from "./access/user-index.ts";
-import { OriginGuard } from "./access/origin-guard.ts";
+import { OriginGuard, type OriginGuardOptions } from "./access/origin-guard.ts";
 import { requestIdOf } from "./request/parameters.ts";
 import type { Route, RouteModules } from "./routes/route.ts";
 import { routeOf, ROUTES } from "./routes/routes.ts";
@@ -62,10 +62,8 @@ const TARGET_LENGTH_MAX = 8 * 1024;
  */
 const MEMBER_QUERY = /[?&](?:wait|explain)\b/;
 
-export interface HttpApiOptions extends Pick<
-  Config,
-  "corsOrigins" | "publicNames" | "tlsClients" | "tlsOptional"
-> {
+export interface HttpApiOptions
+  extends OriginGuardOptions, Pick<Config, "corsOrigins" | "tlsClients" | "tlsOptional"> {
   readonly address: Address;
   readonly clientConnectionsMax: number;
   readonly clientBytesMax: number;

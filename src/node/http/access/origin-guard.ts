@@ -13,6 +13,9 @@ const PROXY_HEADER = "quorate-proxy";
 /** Headers that only proxies add. */
 const BY_PROXIES = [PROXY_HEADER, "forwarded", "via", "x-forwarded-for", "x-real-ip"];
 
+export type OriginGuardOptions = Pick<Config, "publicNames"> &
+  Partial<Pick<Config, "proxiedCertificates">>;
+
 interface OriginGuardModules {
   readonly cors: Cors;
   readonly hasUsers: () => boolean;
@@ -27,10 +30,12 @@ interface OriginGuardModules {
  */
 export class OriginGuard {
   readonly #publicNames: ReadonlySet<string>;
+  readonly #proxyActsAsUser: boolean;
   readonly #modules: OriginGuardModules;
 
-  constructor({ publicNames }: Pick<Config, "publicNames">, modules: OriginGuardModules) {
-    this.#publicNames = new Set(publicNames);
+  constructor(opts: OriginGuardOptions, modules: OriginGuardModules) {
+    this.#publicNames = new Set(opts.publicNames);
+    this.#proxyActsAsUser = opts.proxiedCertificates === "accept";
     this.#modules = modules;
   }
 
@@ -45,7 +50,11 @@ export class OriginGuard {
     // A browser sends a cross-origin POST without a preflight. PUT and DELETE need one, which a proxy may have allowed.
     if (method === "POST" || (isWrite(method) && !isProxied)) checkOrigin(request);
     const isExposed = isProxied ? isKeepAliveAtPlainProxy(headers) : acceptsPlaintext;
-    if (isExposed && !hasUsers()) this.#checkDnsRebinding(request);
+    if (!isExposed) return;
+    if (!hasUsers()) this.#checkDnsRebinding(request, "require authentication with --users");
+    // A rebound page has no token, but it would act as the user of the proxy's certificate.
+    else if (isProxied && this.#proxyActsAsUser && headers.authorization === undefined)
+      this.#checkDnsRebinding(request, "send a token");
   }
 
   /**
@@ -53,7 +62,7 @@ export class OriginGuard {
    * the browser sees one origin. Such requests have no `Sec-Fetch-…` headers, which browsers send only over HTTPS and
    * to localhost.
    */
-  #checkDnsRebinding({ headers }: RequestHead): void {
+  #checkDnsRebinding({ headers }: RequestHead, alternative: string): void {
     if (headers["sec-fetch-mode"] !== undefined) return;
     const name = hostNameOf(headers.host ?? "");
     // Only a name that a third party could own can be rebound; an IP address, for example, cannot.
@@ -62,7 +71,7 @@ export class OriginGuard {
     if (this.#publicNames.has(name) || this.#modules.isMember(name)) return;
     throw new KvError(
       "forbidden",
-      `a browser used the unknown host name '${name}', which could be DNS rebinding: add it to the nodes' --public-names, or require authentication with --users`,
+      `a browser used the unknown host name '${name}', which could be DNS rebinding: add it to the nodes' --public-names, or ${alternative}`,
     );
   }
 }

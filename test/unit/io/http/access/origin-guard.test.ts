@@ -1,6 +1,9 @@
 // The origin guard protects a node from cross-site requests and DNS rebinding by web pages.
 import type { OutgoingHttpHeaders } from "node:http";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { Cors } from "../../../../../src/node/http/access/cors.ts";
+import { OriginGuard } from "../../../../../src/node/http/access/origin-guard.ts";
+import type { RequestHead } from "../../../../../src/node/http/request/request-head.ts";
 import type { HttpApi } from "../../../../../src/node/http/http-api.ts";
 import { send } from "../../../../support/http/raw-http.ts";
 import { startApi } from "../api.ts";
@@ -144,4 +147,21 @@ test("the origin guard allows a web page behind the same proxy as the nodes, eve
     origin: "https://app.example.org",
   };
   expect(await isAllowed("POST", BATCH, { ...headers, host: "kv_backend" })).toBe(true);
+});
+
+test("with --proxied-certificates accept, a page under an unknown host name needs a token", () => {
+  const guard = new OriginGuard(
+    { publicNames: [], proxiedCertificates: "accept" },
+    {
+      cors: new Cors({ corsOrigins: [] }),
+      hasUsers: () => true,
+      acceptsPlaintext: false,
+      isMember: () => false,
+    },
+  );
+  const headers = { ...PROXIED, host: PUBLIC_HOST, "quorate-proxy": "http keep-alive" };
+  const check = (more: object) => (): void =>
+    guard.check({ method: "GET", headers: { ...headers, ...more } } as unknown as RequestHead);
+  expect(check({})).toThrow("add it to the nodes' --public-names, or send a token");
+  expect(check({ authorization: "Bearer t" })).not.toThrow();
 });
