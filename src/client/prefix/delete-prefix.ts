@@ -255,7 +255,7 @@ function targetsOf(
     const listed = (entry?.kind === "value" ? entry : metadata?.[at]) ?? {};
     // Without the node's flag, only the label of the client's locks counts.
     if (isStrong && showsLease(includeLeases ? { ...listed, lease: undefined } : listed)) return [];
-    const unlessLease = isStrong && !includeLeases;
+    const unlessLease = isStrong && !showsLease(listed);
     return { key, unlessLease, context: entry?.context, bytes: metadata?.[at]?.size ?? 0 };
   });
 }

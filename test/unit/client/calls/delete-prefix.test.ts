@@ -13,6 +13,7 @@ import {
   type DeletePrefixOptions,
   type DeletePrefixProgress,
 } from "../../../../src/client/prefix/delete-prefix.ts";
+import { UNLESS_LEASE } from "../../../../src/client/calls/call-options.ts";
 import { countKeys, type Page } from "../../../../src/client/prefix/scan.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { errorOf } from "../support.ts";
@@ -283,4 +284,20 @@ test("a dry run and countKeys count all pages, and delete nothing", async () => 
   expect(await run({ dryRun: true })).toMatchObject({ deleted: 35 });
   expect([await countKeys({}, modules), await countKeys({ limit: 12 }, modules)]).toEqual([35, 12]);
   expect(deleted).toEqual([]);
+});
+
+test("includeLeases deletes a listed lease, but spares a key that becomes a lock after the listing", async () => {
+  const guards = new Map<number, unknown>();
+  const { modules, run } = scripted({
+    bucket: { mode: "strong" },
+    onDelete: (key, options) => guards.set(key, options[UNLESS_LEASE]),
+  });
+  modules.client.listPage = async () => ({
+    keys: ["0", "1"],
+    metadata: [{ lease: true }, {}],
+    cursor: undefined,
+    quorum: { needed: 2, acked: 2, epoch: 1 },
+  });
+  await run({ includeLeases: true });
+  expect(Object.fromEntries(guards)).toEqual({ 0: undefined, 1: true });
 });
