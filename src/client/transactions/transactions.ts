@@ -238,7 +238,7 @@ export class Transactions {
 
 /**
  * Only its response shows whether a write depends on a read that the function has left pending.
- * @throws if the commit would, or might, lack such a write
+ * @throws if a write directly follows such a read, or the read fails
  */
 async function awaitPendingReads(reads: ReadSet, operations: Operations): Promise<void> {
   const earlier = reads.failure;

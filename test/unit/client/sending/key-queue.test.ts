@@ -23,7 +23,10 @@ function taskLasting(ms: number): () => Promise<number> {
 }
 
 async function finished<T>(calls: readonly Promise<T>[]): Promise<T[]> {
-  const [results] = await Promise.all([Promise.all(calls), vi.advanceTimersByTimeAsync(LONG_ENOUGH_MS)]);
+  const [results] = await Promise.all([
+    Promise.all(calls),
+    vi.advanceTimersByTimeAsync(LONG_ENOUGH_MS),
+  ]);
   return results;
 }
 
