@@ -10,7 +10,7 @@ services:
       context: ../../bench/k6
       dockerfile: ../../deploy/compose/Dockerfile
       args:
-        IMAGE: grafana/k6:1.2.3 # the version that test/e2e/install/k6.test.ts runs
+        IMAGE: grafana/k6:1.2.3 # the version that test/e2e/install/k6.slow.test.ts runs
         TARGET: /scripts/
         OWNER: "12345:12345"
     pull_policy: build # each run uses the current files

@@ -1,5 +1,5 @@
 # Prometheus for the three nodes of docker-compose.yml. Elsewhere, change the targets and the
-# address of Alertmanager. test/unit/deploy/prometheus.test.ts checks this file with promtool and
+# address of Alertmanager. test/unit/deploy/prometheus.ci.test.ts checks this file with promtool and
 # against the other files here.
 
 global:

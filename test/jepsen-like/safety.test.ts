@@ -1,5 +1,5 @@
 // A Jepsen-style run that is judged only by the checkers that do not depend on the machine's speed.
-// one-fault.test.ts and smoke.test.ts also require liveness. The verdict "true" is a pass.
+// one-fault.alone.test.ts and smoke.slow.test.ts also require liveness. The verdict "true" is a pass.
 import { expect, test, vi } from "vitest";
 import type { Finding } from "../../src/test-bench/checker/history.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";

@@ -1,4 +1,4 @@
-"""What the scenarios need from the cluster that client.test.ts runs."""
+"""What the scenarios need from the cluster that client.ci.test.ts runs."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-// The shop's process in shop-kills.test.ts: each user checks out until it has the given number of orders.
+// The shop's process in shop-kills.alone.test.ts: each user checks out until it has the given number of orders.
 import { KvClient, KvError } from "quorate";
 import { openShop } from "../../../examples/shop/shop.mjs";
 

@@ -1,4 +1,4 @@
-// test/e2e/mirror/manual.test.ts runs the manual's procedures on real sites.
+// test/e2e/mirror/manual.slow.test.ts runs the manual's procedures on real sites.
 import { readdirSync, readFileSync } from "node:fs";
 import { Command } from "commander";
 import { expect, test } from "vitest";

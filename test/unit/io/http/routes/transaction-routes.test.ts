@@ -1,4 +1,4 @@
-// The transaction routes with a stubbed coordinator. openapi.test.ts runs them on a real node.
+// The transaction routes with a stubbed coordinator. openapi.ci.test.ts runs them on a real node.
 import { expect, test } from "vitest";
 import { utf8Text } from "../../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../../src/core/errors.ts";

@@ -23,7 +23,7 @@ describe("scripted simulations", () => {
     expect(uncovered).toEqual([]);
   });
 
-  // A mutant has `seeds` if random runs can detect it. ../mutants.test.ts runs the scripts of all other mutants.
+  // A mutant has `seeds` if random runs can detect it. ../mutants.slow.test.ts runs the scripts of all other mutants.
   const listedMutantsWithSeeds = LISTED_MUTANTS.filter(
     (name) => MUTANTS.get(name)?.seeds !== undefined,
   );

@@ -13,7 +13,7 @@ import { kv as runKv } from "../../support/processes/shell.ts";
 import { ALERT_NAMES, read, ROOT } from "./support.ts";
 
 // Checks the deployment files against each other and against the code that they configure.
-// test/e2e/install/compose.test.ts checks what Compose itself can judge.
+// test/e2e/install/compose.slow.test.ts checks what Compose itself can judge.
 
 interface Service {
   readonly image?: string;

@@ -1,4 +1,4 @@
-// under-load.slow.test.ts also requires that no request fails, which depends on the machine's speed.
+// under-load.alone.test.ts also requires that no request fails, which depends on the machine's speed.
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { kvMain } from "../../support/build-of.ts";

@@ -501,7 +501,7 @@ describe.skipIf(!needs(NGINX.program))("nginx: a retry that finds the failed nod
   });
 });
 
-// HAProxy uses active health checks instead: node-failures.test.ts.
+// HAProxy uses active health checks instead: node-failures.slow.test.ts.
 describe.skipIf(!needs(NGINX.program))("nginx: passive health checks", () => {
   test("a hung node gets one request from each of its two groups, although none has timed out", async () => {
     let onHang = (): void => undefined;

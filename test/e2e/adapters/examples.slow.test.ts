@@ -216,7 +216,7 @@ test("every example has a test here", () => {
   const source = readFileSync(import.meta.filename, "utf8");
   const tested = [...source.matchAll(/Readme\.of\("([\w-]+)"\)/g)].map(([, name]) => name);
   const folders = readdirSync(join(PROJECT, "examples")).filter((name) => !name.includes("."));
-  // The nemesis files are not an application; test/unit/test-bench/nemesis/examples.test.ts runs them.
+  // The nemesis files are not an application; test/unit/test-bench/nemesis/examples.ci.test.ts runs them.
   // test/e2e/python tests the Python client, and test/e2e/testing the shop.
   expect(new Set([...tested, "nemesis", "python", "shop"])).toEqual(new Set(folders));
 });

@@ -252,7 +252,7 @@ describeEachProxy("blocked and locally handled requests", (program) => {
 });
 
 describeEachProxy("limits and malformed requests", (program) => {
-  // nginx enforces only the 4 MiB limit of a batch. The node rejects values between 1 and 4 MiB (releases.test.ts).
+  // nginx enforces only the 4 MiB limit of a batch. The node rejects values between 1 and 4 MiB (releases.slow.test.ts).
   const tooLarge = (program === NGINX ? 4 * MiB : MiB) + 1;
 
   test("a value of 1 MiB is forwarded, and one above the proxy's limit gets 413", async () => {
