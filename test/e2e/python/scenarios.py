@@ -1,4 +1,4 @@
-"""client.ci.test.ts runs each test_ function in its own process, with its docstring as the title."""
+"""client.ci.test.ts runs each test_ function in its own process. Its docstring is the title."""
 
 import os
 import pickle
