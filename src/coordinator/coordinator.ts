@@ -64,7 +64,7 @@ import { labelOfWrite } from "../core/key-operations.ts";
 import type { Intent } from "../core/version/strong/intent.ts";
 import { resolveIntent } from "./intents/resolve.ts";
 import { Transactions } from "./transactions/transactions.ts";
-import { isWriteIdKnown, lookupRequestOf } from "./write-id-lookup.ts";
+import { lookupRequestOf, usedIdOf } from "./write-id-lookup.ts";
 import { derivesCanonicalIds } from "../core/attempts/derived-id.ts";
 import { assert } from "../core/assert.ts";
 import { hex } from "../core/encoding/bytes.ts";
@@ -294,7 +294,7 @@ export class Coordinator implements Operations {
     return await protocol.write(write, modules);
   }
 
-  async needsVerbatimId(lookup: WriteIdLookup): Promise<boolean> {
+  async requiredWriteId(lookup: WriteIdLookup): Promise<WriteId | undefined> {
     const { clock, clusterConfig } = this.#modules;
     const admission = this.#admission;
     const request = lookupRequestOf(lookup);
@@ -306,12 +306,12 @@ export class Coordinator implements Operations {
     await admission.caughtUp(refused, until, operation);
     if (routeOf(operation, clusterConfig()).needsLease)
       await admission.awaitLease(refused, until, operation);
-    if (!derivesCanonicalIds(clusterConfig())) return true;
+    if (!derivesCanonicalIds(clusterConfig(), lookup.releases)) return lookup.verbatimId;
     checkWritable(clusterConfig(), request.bucket, refused);
     const { target, quorum: w, version, needsLease } = routeOf(operation, clusterConfig());
     const about = { op: "read", mode: target.properties.mode, key: target.key, request } as const;
     return admission.run({ ...about, timeoutMs, begun, refused, version, needsLease }, (deadline) =>
-      isWriteIdKnown({ request, content: undefined, target, w, deadline }, this.#modules),
+      usedIdOf(lookup, { request, content: undefined, target, w, deadline }, this.#modules),
     );
   }
 

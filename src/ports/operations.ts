@@ -3,6 +3,7 @@ import type { Explanation } from "../core/explain/explanation.ts";
 import type { KvError, Outcome } from "../core/errors.ts";
 import type { HlcTimestamp } from "../core/hlc.ts";
 import type { BucketName, Key, WriteId, NodeId } from "../core/ids.ts";
+import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
 import type { Epoch } from "../core/layout/layout.ts";
 import type { Member } from "../core/layout/member.ts";
 import type { KeySelection } from "../core/listing/key-range.ts";
@@ -99,10 +100,15 @@ export interface WriteRequest extends Traced {
   readonly session?: string | undefined;
 }
 
-/** A write id to look for at a key. A counter lists the ids of its increments apart from the others. */
+/** A write with an `Idempotency-Key`, and the two ids that its attempts may have (`core/attempts/derived-id.ts`). */
 export interface WriteIdLookup
-  extends Traced, KeyAddress, Pick<WriteRequest, "timeoutMs" | "update"> {
-  readonly writeId: WriteId;
+  extends
+    Traced,
+    KeyAddress,
+    Pick<WriteRequest, "arrival" | "attempt" | "condition" | "sentAfter" | "timeoutMs" | "update"> {
+  readonly verbatimId: WriteId;
+  readonly canonicalId: WriteId;
+  readonly releases: readonly MemberReleaseInfo[];
   readonly w?: QuorumChoice | undefined;
 }
 
@@ -354,12 +360,13 @@ export interface Operations {
   watch(request: ReadRequest, isChanged: (found: ReadResult) => boolean): Promise<ReadResult>;
   write(request: WriteRequest): Promise<WriteResult>;
   /**
-   * Whether a write with an `Idempotency-Key` must use this verbatim id instead of its canonical one: the upgrade from
-   * 0.9.0 is not finalised, or an attempt from before has been applied under it. It writes nothing.
+   * The id that a write with an `Idempotency-Key` must take: the verbatim one until the upgrade from 0.9.0 is
+   * finalised, and then the one that an earlier attempt has used. It applies nothing.
    *
-   * @throws KvError as a write does
+   * @returns undefined if this key does not require either
+   * @throws KvError as a write does, also if the replicas cannot tell
    */
-  needsVerbatimId(lookup: WriteIdLookup): Promise<boolean>;
+  requiredWriteId(lookup: WriteIdLookup): Promise<WriteId | undefined>;
   /**
    * Checks a put before its value is read, so that the client does not upload a value that would be rejected anyway.
    * It reserves nothing, and `write` repeats the checks.

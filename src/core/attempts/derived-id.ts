@@ -1,6 +1,7 @@
-import type { WriteId } from "../ids.ts";
+import type { BucketName, WriteId } from "../ids.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";
 import { isFinal } from "../layout/finalisation.ts";
+import { hasEarlierRelease, type MemberReleaseInfo } from "../layout/member-releases.ts";
 import { FEATURES } from "../releases/features.ts";
 import { RECENT_MS } from "../version/recent-writes.ts";
 
@@ -11,7 +12,7 @@ import { RECENT_MS } from "../version/recent-writes.ts";
 export const DERIVED_ID_PREFIX = "idem.";
 export const CANONICAL_ID_PREFIX = `${DERIVED_ID_PREFIX}c.`;
 
-/** How long a write with a verbatim id may still be repeated after finalisation. The extra half is for clock offset. */
+/** How long a write with a verbatim id may still be repeated. The extra half is for clock offset. */
 const VERBATIM_LOOKUP_MS = 1.5 * RECENT_MS;
 
 interface Identified {
@@ -31,16 +32,26 @@ export function isCanonicalId({ writeId }: Identified): boolean {
   return writeId.startsWith(CANONICAL_ID_PREFIX);
 }
 
-/** Whether new writes get canonical ids. A cluster that was never finalised is new, and has no earlier release. */
-export function derivesCanonicalIds(config: Pick<ClusterConfig, "finalisation">): boolean {
-  return config.finalisation === undefined || isFinal(config, FEATURES["canonical-ids"].since);
+/** Whether new writes get canonical ids. A new cluster uses them even before its first finalisation. */
+export function derivesCanonicalIds(
+  config: Pick<ClusterConfig, "finalisation">,
+  releases: readonly MemberReleaseInfo[],
+): boolean {
+  const { since } = FEATURES["canonical-ids"];
+  if (config.finalisation === undefined) return !hasEarlierRelease(since, releases);
+  return isFinal(config, since);
 }
 
-/** Whether some attempt of a write that arrives now may have a verbatim id. */
+/**
+ * Whether some attempt of a write that arrives now may have a verbatim id: one from before the finalisation, or from
+ * the site that this one has replaced, which may run any release.
+ */
 export function mayHaveVerbatimId(
-  config: Pick<ClusterConfig, "finalisation">,
+  config: Pick<ClusterConfig, "finalisation" | "mirrors">,
+  bucket: BucketName,
   wallMs: number,
 ): boolean {
-  const upgradedAtMs = config.finalisation?.upgradedAtMs ?? -Infinity;
-  return !derivesCanonicalIds(config) || wallMs < upgradedAtMs + VERBATIM_LOOKUP_MS;
+  if (!isFinal(config, FEATURES["canonical-ids"].since)) return true;
+  const switches = [config.finalisation?.upgradedAtMs, config.mirrors?.get(bucket)?.promotedAtMs];
+  return switches.some((atMs) => atMs !== undefined && wallMs < atMs + VERBATIM_LOOKUP_MS);
 }

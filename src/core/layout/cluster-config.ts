@@ -15,7 +15,7 @@ export interface Finalisation {
    * The cluster identity: 16 random hex digits that distinguish this cluster from all others, even of the same name.
    */
   readonly identity: string;
-  /** When an upgrade from an earlier finalised release was finalised, in Unix milliseconds. Since release 0.10.0. */
+  /** When the upgrade was finalised, in Unix milliseconds; absent in a new cluster. Since release 0.10.0. */
   readonly upgradedAtMs?: number;
 }
 

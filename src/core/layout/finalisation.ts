@@ -104,11 +104,10 @@ export function finalised(config: ClusterConfig, change: FinaliseChange): Cluste
   // when every member has it.
   const firstVoters = config.voters === undefined ? parseVoters(change.voters) : undefined;
   const { release, upgradedAtMs } = change;
-  const isUpgrade = config.finalisation !== undefined && upgradedAtMs !== undefined;
   return {
     ...config,
     version: config.version + 1,
-    finalisation: { release, identity, ...(isUpgrade && { upgradedAtMs }) },
+    finalisation: { release, identity, ...(upgradedAtMs !== undefined && { upgradedAtMs }) },
     ...(firstVoters && { voters: firstVoters, votedSince: config.version + 1 }),
   };
 }

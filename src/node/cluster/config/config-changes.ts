@@ -80,7 +80,7 @@ export class ConfigChanges {
   async change(requested: ConfigChange, timeoutMs: number = CHANGE_MS_MAX): Promise<ClusterConfig> {
     const { clock } = this.#modules;
     const change =
-      requested.kind === "finalise"
+      requested.kind === "finalise" && !this.#isNewCluster
         ? { ...requested, upgradedAtMs: Math.floor(clock.wallMs()) }
         : requested;
     const until = clock.now() + Math.min(timeoutMs, NEW_CLUSTER_MS_MAX);

@@ -10,6 +10,7 @@ import { isFinal } from "../../../core/layout/finalisation.ts";
 import type { NodeView } from "../../../ports/node-view.ts";
 import type {
   BatchItem,
+  KeyAddress,
   Operations,
   TransactionOperation,
   WriteIdLookup,
@@ -42,9 +43,12 @@ interface SentBatch {
   readonly timeoutMs: number | undefined;
 }
 
+type Ids = Pick<WriteIdLookup, "canonicalId" | "verbatimId">;
+type KeyedWrite = Omit<WriteIdLookup, keyof Ids | "releases">;
+
 interface Modules {
-  readonly operations: Pick<Operations, "needsVerbatimId">;
-  readonly view: Pick<NodeView, "clusterConfig">;
+  readonly operations: Pick<Operations, "requiredWriteId">;
+  readonly view: Pick<NodeView, "clusterConfig" | "upgrade">;
 }
 
 /**
@@ -81,26 +85,30 @@ export class IdempotencyKey {
 
   /** @throws KvError as a write does */
   async idOfWrite(write: WriteRequest): Promise<WriteId> {
-    const writeId = this.#verbatimId(write.content?.value);
-    if (writeId !== undefined && (await this.#needs({ ...write, writeId }))) return writeId;
-    return this.#canonicalId("write", [meaningOf({ ...write, writeId: undefined })]);
+    const canonicalId = this.#canonicalId("write", [meaningOf({ ...write, writeId: undefined })]);
+    if (!this.#needsLookup(write)) return canonicalId;
+    const verbatimId = this.#verbatimId(write.content?.value);
+    return (await this.#requiredId(write, { canonicalId, verbatimId })) ?? canonicalId;
   }
 
   /** @throws KvError as a write does */
   async idOfTransaction(
     operations: readonly TransactionOperation[],
     body: Uint8Array,
-    request: Omit<WriteIdLookup, "bucket" | "key" | "writeId">,
+    request: Omit<KeyedWrite, keyof KeyAddress>,
   ): Promise<WriteId> {
-    const writeId = this.#verbatimId(body);
-    if (writeId !== undefined) {
-      const written = operations.filter(({ write }) => write !== undefined);
-      const needs = written.map(({ bucket, key }) =>
-        this.#needs({ ...request, bucket, key, writeId }),
-      );
-      if ((await Promise.all(needs)).includes(true)) return writeId;
-    }
-    return this.#canonicalId("transaction", operations.map(meaningOfOperation));
+    const canonicalId = this.#canonicalId("transaction", operations.map(meaningOfOperation));
+    const written = operations.filter(({ write }) => write !== undefined);
+    if (!written.some((operation) => this.#needsLookup(operation))) return canonicalId;
+    const ids = { canonicalId, verbatimId: this.#verbatimId(body) };
+    const lookups = written.map(({ bucket, key }) =>
+      this.#requiredId({ ...request, bucket, key }, ids),
+    );
+    // One key that knows an id settles it, even if another cannot tell.
+    for (const result of await Promise.allSettled(lookups))
+      if (result.status === "fulfilled" && result.value !== undefined) return result.value;
+    await Promise.all(lookups);
+    return canonicalId;
   }
 
   /**
@@ -121,15 +129,19 @@ export class IdempotencyKey {
       })
       .toSorted((a, b) => Number(a.meaning > b.meaning) - Number(a.meaning < b.meaning));
     const meanings = ranked.map(({ meaning }) => meaning);
-    const [canonical, verbatim] = [this.#canonicalId("batch", meanings), this.#verbatimId(body)];
+    const canonical = this.#canonicalId("batch", meanings);
+    let verbatim: WriteId | undefined;
     const identified = [...parsed];
     const identify = async ([rank, { item, at }]: [number, (typeof ranked)[number]]) => {
       if (item.kind === "read" || !lacksId(item, at) || denials[at] !== undefined) return;
-      identified[at] = { ...item, writeId: parseWriteId(`${canonical}:${rank}`) };
-      if (verbatim === undefined) return;
-      const former = { ...item, writeId: parseWriteId(`${verbatim}:${at}`) };
+      const canonicalId = parseWriteId(`${canonical}:${rank}`);
+      identified[at] = { ...item, writeId: canonicalId };
+      if (!this.#needsLookup(item)) return;
+      verbatim ??= this.#verbatimId(body);
+      const ids = { canonicalId, verbatimId: parseWriteId(`${verbatim}:${at}`) };
       try {
-        if (await this.#needs({ ...former, timeoutMs })) identified[at] = former;
+        const writeId = await this.#requiredId({ ...item, timeoutMs }, ids);
+        if (writeId !== undefined) identified[at] = { ...item, writeId };
       } catch (error) {
         if (!(error instanceof KvError)) throw error;
         identified[at] = error;
@@ -144,15 +156,18 @@ export class IdempotencyKey {
     return parseWriteId(CANONICAL_ID_PREFIX + hashOf([...this.#scope, route, meanings.toSorted()]));
   }
 
-  /** @returns undefined if no attempt can have one */
-  #verbatimId(body: Uint8Array | undefined): WriteId | undefined {
-    if (!mayHaveVerbatimId(this.#modules.view.clusterConfig, Date.now())) return undefined;
+  #verbatimId(body: Uint8Array | undefined): WriteId {
     const fields = [...this.#scope, ...verbatimFieldsOf(this.#request)];
     return parseWriteId(DERIVED_ID_PREFIX + hashOf(fields, body));
   }
 
-  #needs(lookup: WriteIdLookup): Promise<boolean> {
-    return this.#modules.operations.needsVerbatimId(lookup);
+  #needsLookup({ bucket }: KeyAddress): boolean {
+    return mayHaveVerbatimId(this.#modules.view.clusterConfig, bucket, Date.now());
+  }
+
+  #requiredId(write: KeyedWrite, ids: Ids): Promise<WriteId | undefined> {
+    const { operations, view } = this.#modules;
+    return operations.requiredWriteId({ ...write, ...ids, releases: view.upgrade.releases });
   }
 }
 

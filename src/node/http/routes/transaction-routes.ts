@@ -31,14 +31,14 @@ export async function handleTransaction(exchange: Exchange, modules: RouteModule
     modules.diagnostics.hotKeys.count(bucket, key, write === undefined ? "reads" : "writes");
   const traced = { requestId, traceparent, span, user };
   const idempotencyKey = IdempotencyKey.of(exchange, modules);
-  const derivedId =
-    idempotencyKey &&
-    (await idempotencyKey.idOfTransaction(operations, body, { ...traced, timeoutMs }));
-  const writeId = derivedId ?? sentId;
-  const attempt = derivedId === undefined ? attemptFor(operations, request) : attemptOf(request);
-  const sent = { writeId, attempt, sentAfter, arrival: exchange, timeoutMs };
+  const attempt =
+    idempotencyKey === undefined ? attemptFor(operations, request) : attemptOf(request);
+  const sent = { attempt, sentAfter, arrival: exchange, timeoutMs, ...traced };
+  const writeId = idempotencyKey
+    ? await idempotencyKey.idOfTransaction(operations, body, sent)
+    : sentId;
   const result = await modules.operations
-    .transact({ operations, ...sent, ...traced })
+    .transact({ operations, writeId, ...sent })
     .catch((error: unknown) => {
       throw withKey(error, operations);
     });

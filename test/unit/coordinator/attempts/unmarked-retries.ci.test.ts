@@ -3,7 +3,6 @@ import { expect, test } from "vitest";
 import { DERIVED_ID_PREFIX } from "../../../../src/core/attempts/derived-id.ts";
 import { parseWriteId } from "../../../../src/core/ids.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
-import { at } from "../transactions/support.ts";
 import { MODES, open } from "./attempts-cluster.ts";
 
 const KEYED = { writeId: parseWriteId(`${DERIVED_ID_PREFIX}1`) };
@@ -71,20 +70,5 @@ test.each(["lww", "siblings"] as const)(
     await t.overwrite(n2, 1);
     await t.rejoin(n1);
     expect(await t.values()).toEqual(["later 1"]);
-  },
-);
-
-test.each(MODES)(
-  "in a %s bucket, a verbatim id is needed only if it was applied, and looking it up writes nothing",
-  async (mode) => {
-    const t = await open(mode);
-    const { cluster, key, n1, n2 } = t;
-    const isNeeded = () =>
-      cluster.run(n1.operations.needsVerbatimId({ ...at(key), ...KEYED, timeoutMs: undefined }));
-    await cluster.run(n2.put(key, "before"));
-    expect([await isNeeded(), await t.values()]).toEqual([false, ["before"]]);
-    await cluster.run(n2.put(key, "old", KEYED));
-    await t.overwrite(n2);
-    expect([await isNeeded(), await t.values()]).toEqual([true, ["later 40"]]);
   },
 );

@@ -135,7 +135,7 @@ export function startApi(overrides: {
         batch: () => Promise.reject(new Error("batch is not stubbed")),
         transact: () => Promise.reject(new Error("transact is not stubbed")),
         readAtomically: () => Promise.reject(new Error("readAtomically is not stubbed")),
-        needsVerbatimId: () => Promise.reject(new Error("needsVerbatimId is not stubbed")),
+        requiredWriteId: async () => undefined,
         checkNotDelayed: async () => {},
         caughtUp: () => undefined,
         locate: () => {

@@ -153,7 +153,7 @@ describe("an upgrade", () => {
     ).toHaveLength(1);
     await cluster.time.advance(11_000);
     expect(new Set(finalisations(cluster).map((it) => it?.identity)).size).toBe(1);
-    expect(cluster.node(3).clusterConfig.finalisation).toBeDefined();
+    expect(cluster.node(3).clusterConfig.finalisation?.upgradedAtMs).toBeDefined();
   });
 
   test("of a previously finalised cluster also waits finaliseAfterMs, and keeps the cluster identity", async () => {
@@ -193,7 +193,7 @@ describe("an upgrade", () => {
       await cluster.time.advance(FINALISE_AFTER_MS);
       expect(finalisations(cluster)).toEqual([undefined, undefined, undefined]);
       const { finalisation } = await cluster.run(cluster.node(number).change(FINALISE));
-      expect(finalisation).toEqual({ release: FORMAT_RELEASE, identity: FINALISE.identity });
+      expect(finalisation).toMatchObject({ release: FORMAT_RELEASE, identity: FINALISE.identity });
       await cluster.untilFinalised();
       const { version } = cluster.node(1).clusterConfig;
       for (const node of cluster.nodes) {

@@ -81,7 +81,7 @@ describe.skipIf(!needsPreviousReleases())(
           await cluster.run(victim.change({ kind: "put", name, properties: {}, expect: "any" }));
           await cluster.run(victim.put("k", "v", { w: 3 }));
           const [first, ...others] = cluster.nodes.map(({ clusterConfig }) => clusterConfig);
-          expect(first?.finalisation).toEqual({ release: FORMAT_RELEASE, identity });
+          expect(first?.finalisation).toMatchObject({ release: FORMAT_RELEASE, identity });
           for (const other of others) expect(other).toEqual(first);
         }
         // The crashes fell both before and after the node had stored the finalisation.

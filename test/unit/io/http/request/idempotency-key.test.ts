@@ -1,7 +1,10 @@
 import { Socket } from "node:net";
 import { expect, test } from "vitest";
-import { utf8 } from "../../../../../src/core/encoding/bytes.ts";
-import type { WriteRequest } from "../../../../../src/ports/operations.ts";
+import { utf8, utf8Text } from "../../../../../src/core/encoding/bytes.ts";
+import { parseBucketName, type WriteId } from "../../../../../src/core/ids.ts";
+import type { ClusterConfig } from "../../../../../src/core/layout/cluster-config.ts";
+import type { Mirror } from "../../../../../src/core/mirror/mirror.ts";
+import type { WriteIdLookup, WriteRequest } from "../../../../../src/ports/operations.ts";
 import { conditionOf } from "../../../../../src/node/http/request/conditions.ts";
 import { IdempotencyKey } from "../../../../../src/node/http/request/idempotency-key.ts";
 import { parseQuery } from "../../../../../src/node/http/request/parameters.ts";
@@ -12,7 +15,7 @@ import { INITIAL_CONFIG } from "../api.ts";
 const UUID = "7f3c2a10-5b1e-4c7d-9a44-0e8f6d2b1c55";
 const VERBATIM_ID = "idem.7a8c529ac1a67daba3ffc8b459264c89";
 
-function finalisedAt(release: string, upgradedAtMs = 0) {
+function finalisedAt(release: string, upgradedAtMs = 0): ClusterConfig {
   return {
     ...INITIAL_CONFIG,
     finalisation: { release, identity: "0123456789abcdef", upgradedAtMs },
@@ -25,13 +28,16 @@ function received({
   user = "ann",
   url = "/v1/kv/b/k?ttl=5&lease",
   more = {},
-  clusterConfig = INITIAL_CONFIG,
+  clusterConfig = finalisedAt("0.10.0"),
+  requiredWriteId = async ({ verbatimId }: WriteIdLookup): Promise<WriteId | undefined> =>
+    verbatimId,
 } = {}) {
   const sent = Object.entries<string>({ "Idempotency-Key": key, ...more });
   const headers = Object.fromEntries(sent.map(([name, value]) => [name.toLowerCase(), value]));
   const head = { method: "PUT", url, headers, rawHeaders: sent.flat(), httpVersion: "1.1" };
   const request = { ...head, socket: new Socket() };
-  const modules = { operations: { needsVerbatimId: async () => true }, view: { clusterConfig } };
+  const upgrade = { releases: [], finalAtMs: undefined };
+  const modules = { operations: { requiredWriteId }, view: { clusterConfig, upgrade } };
   return { request, idempotencyKey: IdempotencyKey.of({ request, user }, modules) };
 }
 
@@ -48,7 +54,7 @@ async function idOf(change: Parameters<typeof received>[0] & { body?: string } =
 
 async function idOfTransaction(...operations: object[]) {
   const { idempotencyKey } = received();
-  const request = { timeoutMs: undefined };
+  const request = { attempt: 1, timeoutMs: undefined };
   return idempotencyKey?.idOfTransaction(parseOperations(operations), utf8(""), request);
 }
 
@@ -70,6 +76,34 @@ test("the verbatim id is considered only while a write from before finalisation 
   const idAfter = (minutes: number) =>
     idOf({ clusterConfig: finalisedAt("0.10.0", Date.now() - minutes * 60_000) });
   expect([await idAfter(10), await idAfter(16)]).toEqual([VERBATIM_ID, await idOf()]);
+});
+
+test("the verbatim id is considered after the bucket's promotion, and before the first finalisation", async () => {
+  const idAfter = (minutes: number, bucket = "b") => {
+    const mirror = { promotedAtMs: Date.now() - minutes * 60_000 } as Mirror;
+    const mirrors = new Map([[parseBucketName(bucket), mirror]]);
+    return idOf({ clusterConfig: { ...finalisedAt("0.10.0"), mirrors } });
+  };
+  expect(await idAfter(10)).toBe(VERBATIM_ID);
+  expect([await idAfter(16), await idAfter(10, "other")]).toEqual([await idOf(), await idOf()]);
+  expect(await idOf({ clusterConfig: INITIAL_CONFIG })).toBe(VERBATIM_ID);
+});
+
+test("a transaction with a key that cannot tell fails, unless another key knows an id", async () => {
+  const { idempotencyKey } = received({
+    clusterConfig: finalisedAt("0.10.0", Date.now()),
+    requiredWriteId: async ({ key, verbatimId }) => {
+      if (utf8Text(key) === "busy") throw new Error("cannot tell");
+      return utf8Text(key) === "knows" ? verbatimId : undefined;
+    },
+  });
+  const idWith = async (other: string) => {
+    const operations = parseOperations(["busy", other].map((key) => ({ op: "delete", key })));
+    const request = { attempt: 2, timeoutMs: undefined };
+    return idempotencyKey?.idOfTransaction(operations, utf8("v"), request);
+  };
+  expect(await idWith("knows")).toBe(VERBATIM_ID);
+  await expect(idWith("new")).rejects.toThrow("cannot tell");
 });
 
 test("transactions that differ in any field are different writes", async () => {
