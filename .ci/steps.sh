@@ -8,6 +8,8 @@ NEWEST_NODE=26
 scratch="$(mktemp -d)"
 # Some tests run the Node.js in it as another user.
 chmod 755 "$scratch"
+# The suites start `kv` thousands of times. From Node.js 22 on, it is then compiled only once.
+export NODE_COMPILE_CACHE="$scratch/compile-cache"
 mkdir "$scratch/reports"
 # A file, so that background steps can add to it.
 touch "$scratch/failed-steps"

@@ -1,32 +1,19 @@
 // In a strong bucket each key is a linearizable register. The key's first replica is its Paxos proposer.
 // Exit codes of kv: 4 = conflict.
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import {
-  hasCode,
-  KvClient,
-  KvError,
-  type ClientOptions,
-  type Merge,
-} from "../../src/client/client.ts";
+import { hasCode, KvClient, type ClientOptions } from "../../src/client/client.ts";
 import { startCluster, type Cluster } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
-import { startProxy, type RunningProxy } from "../support/proxy/proxy.ts";
-import { describeEachProxy } from "../support/proxy/each-proxy.ts";
 import { textOf } from "../support/reading.ts";
-import { waitFor } from "../support/processes/real-kv.ts";
 import { kv } from "../support/processes/shell.ts";
+import { expectExactCountUnderKills } from "./increments-under-kills.ts";
 
 const CLIENTS = 10;
 const LOCKS = 20;
-const KILLS = 3;
-/** Acknowledged increments to wait for before each kill and each restart. */
-const INCREMENTS = 30;
 const BUCKET = "strong";
-const LONG_TIMEOUT = { bucket: BUCKET, timeoutMs: 20_000, roundsMax: 1_000 } as const;
 
 let cluster: Cluster;
 let nodes: readonly [ClusterNode, ClusterNode, ClusterNode];
-let proxy: RunningProxy | undefined;
 const clients: KvClient[] = [];
 beforeAll(async () => {
   // Anti-entropy is off, so a stale replica stays stale until a read or a repair.
@@ -37,8 +24,6 @@ beforeAll(async () => {
 beforeEach(() => cluster.recoverNodes());
 afterEach(async () => {
   await Promise.all(clients.splice(0).map((client) => client.close()));
-  await proxy?.stop();
-  proxy = undefined;
 });
 afterAll(() => cluster.stop());
 
@@ -46,82 +31,6 @@ function openClient(options: ClientOptions): KvClient {
   const client = new KvClient({ timeoutMs: 30_000, attemptsMax: 10, ...options });
   clients.push(client);
   return client;
-}
-
-const plusOne: Merge = ([hits]) =>
-  String(Number(new TextDecoder().decode(hits?.value ?? undefined)) + 1);
-
-/** Clients that increment a key until they are stopped. */
-class IncrementLoad {
-  acknowledged = 0;
-  unknown = 0;
-  #stopped = false;
-  readonly #key: string;
-  readonly #ended: Promise<unknown>;
-
-  constructor(key: string, counting: readonly KvClient[]) {
-    this.#key = key;
-    this.#ended = Promise.all(counting.map((client) => this.#count(client)));
-  }
-
-  async #count(client: KvClient): Promise<void> {
-    while (!this.#stopped) {
-      try {
-        await client.update(this.#key, plusOne, LONG_TIMEOUT);
-        this.acknowledged += 1;
-      } catch (error) {
-        if (!(error instanceof KvError)) throw error;
-        if (error.outcome === "unknown") this.unknown += 1;
-      }
-    }
-  }
-
-  waitForIncrements(count: number): Promise<true> {
-    const goal = this.acknowledged + count;
-    return waitFor(`${count} more increments`, () => this.acknowledged >= goal || undefined);
-  }
-
-  async stop(): Promise<void> {
-    this.#stopped = true;
-    await this.#ended;
-  }
-}
-
-interface IncrementCounts {
-  readonly total: number;
-  readonly acknowledged: number;
-  readonly unknown: number;
-}
-
-/** Repeatedly kills and restarts the key's proposer while clients increment the key. */
-async function countUnderKills(
-  key: string,
-  endpoints: readonly string[],
-): Promise<IncrementCounts> {
-  const counting = new IncrementLoad(
-    key,
-    Array.from({ length: CLIENTS }, () => openClient({ endpoints })),
-  );
-  const observer = openClient({ endpoints: cluster.urls });
-  const { preferenceList } = await observer.locate(key, LONG_TIMEOUT);
-  const proposer = nodes.find(({ id }) => id === preferenceList[0]?.node);
-  if (proposer === undefined) throw new Error("the key has no proposer");
-  for (let kills = 0; kills < KILLS; kills += 1) {
-    await counting.waitForIncrements(INCREMENTS);
-    await proposer.kill();
-    await counting.waitForIncrements(INCREMENTS);
-    await cluster.recoverNodes();
-  }
-  await counting.stop();
-  const { acknowledged, unknown } = counting;
-  const total = Number(textOf(await observer.get(key, LONG_TIMEOUT)));
-  console.info(`${total} counted, ${acknowledged} acknowledged, ${unknown} unknown`);
-  return { total, acknowledged, unknown };
-}
-
-function expectNoLostOrDuplicateIncrement({ total, acknowledged, unknown }: IncrementCounts): void {
-  expect(total).toBeGreaterThanOrEqual(acknowledged);
-  expect(total).toBeLessThanOrEqual(acknowledged + unknown);
 }
 
 /** Whether the client got the lock, and the lock's current ETag in either case. */
@@ -180,16 +89,7 @@ describe("a strong bucket on three nodes", () => {
     ]);
   });
 
-  test(`kill -9 of a key's Paxos proposer neither loses nor duplicates an increment (${KILLS} kills)`, async () => {
-    expectNoLostOrDuplicateIncrement(await countUnderKills("hits", cluster.urls));
-  });
-});
-
-describeEachProxy("a strong bucket behind the proxy", (program) => {
-  test(`kill -9 of a key's Paxos proposer neither loses nor duplicates an increment (${KILLS} kills)`, async () => {
-    const [a, b, c] = nodes;
-    const host = ({ url }: ClusterNode): string => new URL(url).host;
-    proxy = await startProxy(program, { upstreams: [host(a), host(b), host(c)] });
-    expectNoLostOrDuplicateIncrement(await countUnderKills(`hits-${program.program}`, [proxy.url]));
+  test("kill -9 of a key's Paxos proposer neither loses nor duplicates an increment", async () => {
+    await expectExactCountUnderKills(cluster, { key: "hits", endpoints: cluster.urls });
   });
 });
