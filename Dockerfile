@@ -1,5 +1,5 @@
 # One image for every node. It builds from a checkout, which has the sources, and from the npm package, which has
-# the finished build. `npm run compose` builds it, and test/e2e/install/dockerfile.test.ts runs its commands in folders.
+# the finished build. `npm run compose` builds it, and test/e2e/install/dockerfile.slow.test.ts runs its commands in folders.
 # Node 24 is a long-term support release; 20 has had no security fixes since April 2026.
 
 FROM node:24.24.0-bookworm-slim AS build

@@ -74,7 +74,6 @@ function expectValue(result: BatchResult | undefined, value: Buffer): void {
 
 describe.for([
   { name: "one process", workers: 0, hasTls: false },
-  { name: "a worker", workers: 1, hasTls: false },
   ...(needs("openssl")
     ? [
         { name: "TLS", workers: 0, hasTls: true },

@@ -1,6 +1,13 @@
-import type { Mutant } from "./mutant.ts";
+import type { Edit, Mutant } from "./mutant.ts";
 
 /** Mutants of siblings: tracking concurrent versions, and which ones a write supersedes. */
+/** For bugs that need two concurrent versions of one actor, which sub-actors make rare. */
+const WITHOUT_SUB_ACTORS: Edit = {
+  file: "src/core/version/siblings/successor",
+  find: "if (isFullySeen(own))",
+  replace: "if (true)",
+};
+
 export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   "actor-not-renewed": {
     breaks: "a node that may have lost versions that it created keeps its actor id",
@@ -72,6 +79,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     find: "context.forEach((discarded, actor) =>",
     replace:
       "const all = ([actor, timestamp]) => entries.every((it) => it.actor !== actor || newestOf(it) <= timestamp); new Map([...context].filter(all)).forEach((discarded, actor) =>",
+    also: [WITHOUT_SUB_ACTORS],
   },
   "delete-keeps-seen-siblings": {
     breaks: "a delete that leaves a sibling does not remove those that its writer had seen",
@@ -97,13 +105,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     file: "src/core/version/siblings/successor",
     find: "isAlone && knowsOlder ?",
     replace: "only !== undefined ?",
-    also: [
-      {
-        file: "src/core/version/siblings/successor",
-        find: "if (isFullySeen(own))",
-        replace: "if (true)",
-      },
-    ],
+    also: [WITHOUT_SUB_ACTORS],
   },
   "version-replicated-without-siblings": {
     breaks: "a new version is replicated without the record that it belongs to",

@@ -2,6 +2,7 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSy
 import { userInfo } from "node:os";
 import { dirname, join } from "node:path";
 import { PassThrough } from "node:stream";
+import { text as textOf } from "node:stream/consumers";
 import { install, type InstallOptions } from "../../../../src/cli/install/install.ts";
 import type { Machine } from "../../../../src/cli/install/machine.ts";
 import { Output } from "../../../../src/cli/output/output.ts";
@@ -65,7 +66,7 @@ export class FakeMachine implements Machine {
     const output = new Output({ format: "table", quiet: false, color: false }, shell);
     this.changes.length = 0;
     await install({ source: join(this.root, "bundle"), ...options }, this, output);
-    return String(stream.read());
+    return textOf(stream.end());
   }
 
   write(path: string, text: string): void {
