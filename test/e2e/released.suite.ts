@@ -234,17 +234,15 @@ export function testReleasedData(includes: (commit: string) => boolean): void {
     },
   );
 
-  test
-    .skipIf(!needs("faketime"))
-    .each(
-      included([
-        { ...RELEASE_0_4, cursors: CURSORS.slice(0, 1) },
-        ...[RELEASE_0_5, RELEASE_0_6, RELEASE_0_7].map((release) => ({
-          ...release,
-          cursors: CURSORS,
-        })),
-      ]),
-    )(
+  test.skipIf(!needs("faketime")).each(
+    included([
+      { ...RELEASE_0_4, cursors: CURSORS.slice(0, 1) },
+      ...[RELEASE_0_5, RELEASE_0_6, RELEASE_0_7].map((release) => ({
+        ...release,
+        cursors: CURSORS,
+      })),
+    ]),
+  )(
     "a change feed resumes from the cursors saved by release $version, and delivers a later delete",
     async ({ commit, cursors }) => {
       const fixture = await unpackFixture(commit);

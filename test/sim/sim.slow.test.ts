@@ -42,6 +42,12 @@ describe("simulated clusters on virtual time", () => {
     },
   );
 
+  test("40 seeds of two clusters with a mirrored bucket violate no guarantee", async () => {
+    const args = ["--workload", "mirrors", "--from", "1", "--seeds", "40"];
+    const { status, output } = await runSimulator(args);
+    expect(status, output).toBe(0);
+  });
+
   test("no guarantee is violated while nodes enter and leave idle mode (less frequent heartbeats)", async () => {
     const { status, output } = await runSimulator([
       "--workload",

@@ -1,6 +1,6 @@
 # Severity `page` needs action now; `ticket` can wait for working hours. runbook_url is a path in this
 # repository, which has no public address: prefix it with yours. docs/runbooks has one page for each alert.
-# test/unit/deploy/alerts.ci.test.ts checks with promtool when each alert fires and when it does not.
+# test/unit/deploy/alerts.slow.test.ts checks with promtool when each alert fires and when it does not.
 
 groups:
   - name: quorate

@@ -18,8 +18,10 @@ export const CAMPAIGN_FLAGS = [
   "--no-allocation-site-pretenuring",
   "--stack-trace-limit=0",
 ];
-/** Inlining costs a process more than it saves in its first dozens of seeds. */
-const SIM_FLAGS = [...CAMPAIGN_FLAGS, "--no-turbo-inlining"];
+/** From Node.js 24 on, V8 has a cheaper optimising compiler beside TurboFan. */
+const HAS_MAGLEV = Number.parseInt(process.versions.node, 10) >= 24;
+/** TurboFan, above all its inlining, costs a process more than it saves in its first dozens of seeds. */
+const SIM_FLAGS = [...CAMPAIGN_FLAGS, HAS_MAGLEV ? "--no-turbofan" : "--no-turbo-inlining"];
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 
 export interface SimulatorResult {

@@ -5,7 +5,8 @@ import { runSimulator } from "../campaigns/sim-process.ts";
 import { mirrorScenario, type MirrorScenario } from "./scenario.ts";
 import { simulateMirror } from "./simulate.ts";
 
-const SEEDS = 40;
+/** sim.slow.test.ts runs more. */
+const SEEDS = 8;
 // Regression scenarios. A scenario holds the settings of one simulation.
 const REGRESSION_SCENARIOS = readFileSync(join(import.meta.dirname, "kept.jsonl"), "utf8")
   .trim()

@@ -4,7 +4,7 @@ import { runMutant, runnableMutants } from "../campaigns/mutants.ts";
 import { runSimulator } from "../campaigns/sim-process.ts";
 
 /** Seeds per mode. The full suites in test/sim run hundreds. */
-const SEEDS = 10;
+const SEEDS = 5;
 const COORDINATION_SEEDS = 5;
 /** One mutant per mode, each caught within seconds. ../mutants.slow.test.ts runs all mutants. */
 const QUICK_MUTANTS = ["merge-keeps-older-version", "context-ignored", "condition-not-atomic"];

@@ -1,4 +1,4 @@
-// `deletePrefix` and `countKeys` against scripted calls. test/e2e/kv/del-prefix.ci.test.ts has real nodes and proxies.
+// `deletePrefix` and `countKeys` against scripted calls. test/e2e/kv/del-prefix.slow.test.ts has real nodes and proxies.
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test } from "vitest";
 import type {
