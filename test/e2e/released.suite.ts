@@ -106,40 +106,6 @@ export function testReleasedData(includes: (commit: string) => boolean): void {
   const included = <T extends { readonly commit: string }>(cases: readonly T[]): T[] =>
     cases.filter(({ commit }) => includes(commit));
 
-  if (includes("bbc5f6d"))
-    test("the current build reads a data directory and an export written by release 0.1.0", async () => {
-      const data = temporaryFolder();
-      await mkdir(join(data, "db"));
-      const files = JSON.parse(await readFile(join(RELEASED, "data.json"), "utf8")) as object;
-      for (const [name, content] of Object.entries(files)) {
-        await writeFile(join(data, "db", name), Buffer.from(String(content), "base64"));
-      }
-      await using cluster = await startCluster({
-        nodes: 1,
-        nodeOptions: { clusterId: "quorate" },
-        data: () => data,
-      });
-      await using client = new KvClient({ endpoints: cluster.urls });
-      expect(await readAll(client)).toEqual(CONTENTS);
-      const { buckets, removed } = await client.admin.buckets();
-      expect(buckets.map(({ name, mode }) => [name, mode])).toEqual([
-        ["carts", "siblings"],
-        ["default", "lww"],
-        ["jobs", "strong"],
-      ]);
-      // Every fixture has a removed bucket named "gone".
-      expect(removed).toEqual(["gone"]);
-
-      // Importing the old export must undo these two changes.
-      await client.put("text", "changed");
-      await client.delete("job", { bucket: "jobs" });
-      const env = { KV_ENDPOINTS: cluster.urls.join(",") };
-      const { exitCode, stderr } = await new Subprocess(["import", ROWS, "-q"], { env }).ended;
-      expect([exitCode, stderr]).toEqual([0, ""]);
-      expect(await readAll(client)).toEqual(CONTENTS);
-      await cluster.stop();
-    });
-
   // `final` is the release at which the stored cluster was finalised: null for the first and last commits of 0.1.0.
   // `single` is the N of the bucket "single".
   test.each(
@@ -305,8 +271,44 @@ export function testReleasedData(includes: (commit: string) => boolean): void {
     },
   );
 
+  if (includes("bbc5f6d")) testSingleNodeOf01();
   if (includes(RELEASE_0_7.commit)) testFeaturesOf07();
   if (includes(RELEASE_0_5.commit)) testUpgradeFrom05();
+}
+
+function testSingleNodeOf01(): void {
+  test("the current build reads a data directory and an export written by release 0.1.0", async () => {
+    const data = temporaryFolder();
+    await mkdir(join(data, "db"));
+    const files = JSON.parse(await readFile(join(RELEASED, "data.json"), "utf8")) as object;
+    for (const [name, content] of Object.entries(files)) {
+      await writeFile(join(data, "db", name), Buffer.from(String(content), "base64"));
+    }
+    await using cluster = await startCluster({
+      nodes: 1,
+      nodeOptions: { clusterId: "quorate" },
+      data: () => data,
+    });
+    await using client = new KvClient({ endpoints: cluster.urls });
+    expect(await readAll(client)).toEqual(CONTENTS);
+    const { buckets, removed } = await client.admin.buckets();
+    expect(buckets.map(({ name, mode }) => [name, mode])).toEqual([
+      ["carts", "siblings"],
+      ["default", "lww"],
+      ["jobs", "strong"],
+    ]);
+    // Every fixture has a removed bucket named "gone".
+    expect(removed).toEqual(["gone"]);
+
+    // Importing the old export must undo these two changes.
+    await client.put("text", "changed");
+    await client.delete("job", { bucket: "jobs" });
+    const env = { KV_ENDPOINTS: cluster.urls.join(",") };
+    const { exitCode, stderr } = await new Subprocess(["import", ROWS, "-q"], { env }).ended;
+    expect([exitCode, stderr]).toEqual([0, ""]);
+    expect(await readAll(client)).toEqual(CONTENTS);
+    await cluster.stop();
+  });
 }
 
 function testFeaturesOf07(): void {
