@@ -62,8 +62,6 @@ export default defineConfig(({ mode }) => {
     { ...COMMON, name: "conformance", include: [`test/conformance/**/${files}`] },
     {
       ...E2E,
-      // The few of `npm test` run among its other files, or a core would be idle while the last one waits.
-      ...(mode === "quick" && { maxWorkers: COMMON.maxWorkers, sequence: { groupOrder: 0 } }),
       name: "e2e",
       include: [`test/**/${files}`],
       exclude: ["test/{unit,conformance,sim}/**", ALONE],
