@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { fileText } from "../core/encoding/file-text.ts";
 import type { KvClient } from "../client/client.ts";
@@ -6,6 +7,7 @@ import { hasCode } from "../core/errors.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import { fileError } from "./files/file-error.ts";
 import { endpointsOf, type EndpointFlags } from "./settings/global-flags.ts";
+import { fallbackOf } from "./users/tokens.ts";
 
 /** The client is imported only here: it loads its HTTP library, for which `kv --help` and `kv serve` need not wait. */
 export async function openClient(
@@ -14,10 +16,12 @@ export async function openClient(
   modules: Pick<ClientModules, "onRateLimited"> = {},
 ): Promise<KvClient> {
   const client = await import("../client/client.ts");
-  const credentials = await credentialsOf(flags);
+  // A caller that passes the token may be overwriting its file.
+  const tokenFile = options.token === undefined ? flags.tokenFile : undefined;
+  const { token = options.token, ...credentials } = await credentialsOf({ ...flags, tokenFile });
   try {
     return new client.KvClient(
-      { ...options, endpoints: endpointsOf(flags), ...credentials },
+      { ...options, endpoints: endpointsOf(flags), ...credentials, token },
       { ...modules, plainErrors: true },
     );
   } catch (error) {
@@ -29,9 +33,12 @@ export async function openClient(
 
 /** Reads the files that the flags name. */
 export async function credentialsOf(flags: EndpointFlags): Promise<ClientCredentials> {
-  const files = [flags.ca, flags.cert, flags.key, flags.tokenFile];
+  const { tokenFile } = flags;
+  const files = [flags.ca, flags.cert, flags.key, tokenFile];
   const [ca, cert, key, text] = await Promise.all(files.map(textOf));
-  const token = text?.trim();
+  let token = text?.trim();
+  if (token === "" && tokenFile !== undefined && existsSync(fallbackOf(tokenFile)))
+    token = (await textOf(fallbackOf(tokenFile)))?.trim();
   if (token !== "") return { ca, cert, key, token };
   const advice =
     "An operator can issue a new token. If none is left: docs/operate/users.md#regain-access";

@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { exposureWarnings } from "../../node/io/files/exposure.ts";
 import { changeFile } from "../files/change-file.ts";
 import { openClient } from "../open-client.ts";
 import type { Output } from "../output/output.ts";
@@ -8,6 +9,7 @@ import type { Shell } from "../shell.ts";
 import { examine } from "../status/examine.ts";
 import { DAYS_DEFAULT, issueCertificates, serversOf, type Server } from "./certificates.ts";
 import { FILES, PRIVATE, type ClusterDirectory } from "./cluster-directory.ts";
+import { refreshInitialUsers } from "./initial-users.ts";
 import {
   asPeer,
   checkNodes,
@@ -71,6 +73,9 @@ export function changeCluster(
     checkNodes(inventory.nodes);
     await checkProfile(directory, profile, shell.env);
     await checkSecrets(directory, inventory);
+    const secrets = [FILES.caKey, FILES.secret, FILES.operatorToken];
+    for (const text of exposureWarnings(secrets.map((name) => directory.pathOf(name))))
+      await output.warn(text);
     const identityOf = ({ certFile, hosts }: Server): string => [certFile, ...hosts].join();
     const issued = new Set(serversOf(before).map(identityOf));
     const isDue = (server: Server): boolean => !issued.has(identityOf(server));
@@ -97,6 +102,7 @@ async function withCurrentMembers(before: Inventory, context: Context): Promise<
   const reports = await Promise.all(endpoints.map((one) => examine(client, one, options)));
   // A ready node has a current configuration. Any other may be outdated, or know only its own --peers.
   const status = reports.find(({ state }) => state === "ready")?.status;
+  await refreshInitialUsers(status ? client : undefined, context);
   if (!status) {
     // Without a quorum, a surviving member still knows which nodes have joined.
     const reported = reports.flatMap(({ status: one }) =>

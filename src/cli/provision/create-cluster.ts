@@ -1,9 +1,10 @@
 import { createHash, randomBytes } from "node:crypto";
-import { chmod, mkdtemp, rename, rm } from "node:fs/promises";
+import { mkdtemp, rename, rm } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import { syncDirectory } from "../../node/io/files/sync-directory.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
+import { saveFallback } from "../users/tokens.ts";
 import { createCa, DAYS_DEFAULT, issueCertificates } from "./certificates.ts";
 import type { Context } from "./change-cluster.ts";
 import { ClusterDirectory, FILES } from "./cluster-directory.ts";
@@ -69,6 +70,6 @@ async function writeSecrets(directory: ClusterDirectory): Promise<void> {
     },
   };
   await directory.write(FILES.initialUsers, jsonText({ users }));
-  // Otherwise `kv user set operator --new-token > operator.token` would erase the token before kv could use it.
-  await chmod(directory.pathOf(FILES.operatorToken), 0o400);
+  const token = await directory.read(FILES.operatorToken);
+  await saveFallback(directory.pathOf(FILES.operatorToken), token.trim());
 }

@@ -9,7 +9,8 @@ export function installStep(directory: ClusterDirectory, node: InventoryNode): s
   const bundle = shellWord(directory.pathOf(id));
   if (isLoopback(node)) return `kv serve ${bundle} &`;
   const target = host.includes(":") ? `'[${host}]:'` : `${host}:`;
-  return `scp -r ${bundle} ${target} && ssh -t ${host} sudo kv install ${id}`;
+  // On RHEL, the PATH of sudo lacks /usr/local/bin, where npm installs kv.
+  return `scp -r ${bundle} ${target} && ssh -t ${host} 'sudo env PATH="$PATH" kv install ${id}'`;
 }
 
 export function stepsText(summary: string, steps: readonly string[]): string {

@@ -10,7 +10,7 @@ export interface EndpointFlags {
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
-  readonly tokenFile?: string;
+  readonly tokenFile?: string | undefined;
 }
 
 export interface GlobalFlags extends EndpointFlags {

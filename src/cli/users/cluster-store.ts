@@ -1,3 +1,4 @@
+import { existsSync, readFileSync } from "node:fs";
 import type { Command } from "commander";
 import type { Admin } from "../../client/admin.ts";
 import type { RequestOptions } from "../../client/calls/call-options.ts";
@@ -10,7 +11,7 @@ import { sentChange } from "../interrupted-change.ts";
 import { credentialsOf, openClient } from "../open-client.ts";
 import type { Output } from "../output/output.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
-import { hashOfToken } from "./tokens.ts";
+import { fallbackOf, hashOfToken, saveFallback, saveToken } from "./tokens.ts";
 import type { UsersEdit, UserStore } from "./user-store.ts";
 import { bulkTimeout } from "../settings/apply.ts";
 
@@ -25,6 +26,8 @@ export class ClusterStore implements UserStore {
   readonly nextStep = "";
   /** A change has been sent, and was not definitely rejected. */
   #mayHaveChanged = false;
+  /** The caller's token. It is read once, because a new token may be printed into its file. */
+  #token: string | undefined;
   readonly #flags: GlobalFlags & { readonly enable?: boolean; readonly timeout?: number };
   readonly #changeMs: number;
   readonly #output: Output;
@@ -53,13 +56,19 @@ export class ClusterStore implements UserStore {
     if (stored.users.size === 0) await this.#checkNoFiles();
     await this.#warnOfUnknownBuckets(stored.users, edit(stored.users, false));
     if (token === undefined) return this.#replace(edit, stored);
+    await this.#updateFallback();
     await this.#output.piece(`${token}\n`).catch((error: unknown) => {
       const detail = `nothing was changed, because the token cannot be printed: ${messageOf(error)}`;
       throw new CliError(EXIT.internal, detail);
     });
     try {
-      return await this.#replace(edit, stored);
+      const ignoring = await this.#replace(edit, stored);
+      const own = hashOfToken(this.#token ?? "");
+      const isKept = [...edit(stored.users, true).values()].some((it) => it.tokenSha256 === own);
+      if (!isKept) await this.#updateFallback(token);
+      return ignoring;
     } catch (error) {
+      if (!this.#mayHaveChanged) await this.#restoreTokenFile(token);
       await this.#output.warn(
         this.#mayHaveChanged
           ? "the change may have been made: keep the printed token, and try it"
@@ -69,10 +78,28 @@ export class ClusterStore implements UserStore {
     }
   }
 
+  /** Saves a token that the cluster has accepted, if the caller's token file has a fallback. */
+  async #updateFallback(token = this.#token): Promise<void> {
+    const { tokenFile } = this.#flags;
+    if (token === undefined || tokenFile === undefined || !existsSync(fallbackOf(tokenFile)))
+      return;
+    await saveFallback(tokenFile, token).catch((error: unknown) =>
+      this.#output.warn(messageOf(error)),
+    );
+  }
+
+  /** Puts the caller's token back, if the invalid one was printed into its file. */
+  async #restoreTokenFile(invalid: string): Promise<void> {
+    const { tokenFile } = this.#flags;
+    if (this.#token === undefined || tokenFile === undefined) return;
+    if (existsSync(fallbackOf(tokenFile)) && readFileSync(tokenFile, "utf8").trim() === invalid)
+      await saveToken(tokenFile, this.#token);
+  }
+
   /** Keeps the caller's user, because the tokens of the imported operators may have been lost with their cluster. */
   async import(edit: UsersEdit): Promise<void> {
     const stored = await this.read();
-    const { token = "" } = await credentialsOf(this.#flags);
+    const token = this.#token ?? "";
     const valid = new Set([...edit(stored.users, false).values()].map((it) => it.tokenSha256));
     const replaced = [...stored.users.values()].filter(
       ({ tokenSha256 }) => tokenSha256 !== undefined && !valid.has(tokenSha256),
@@ -137,7 +164,8 @@ export class ClusterStore implements UserStore {
   }
 
   async #call<T>(send: (admin: Admin, options: RequestOptions) => Promise<T>): Promise<T> {
-    await using client = await openClient(this.#flags);
+    this.#token ??= (await credentialsOf(this.#flags)).token;
+    await using client = await openClient(this.#flags, { token: this.#token });
     try {
       return await send(client.admin, { signal: this.#signal, timeoutMs: this.#flags.timeout });
     } catch (error) {

@@ -1,4 +1,5 @@
 import { createHash, randomBytes } from "node:crypto";
+import { changeFile } from "../files/change-file.ts";
 
 const TOKEN_BYTES = 32;
 
@@ -9,4 +10,20 @@ export function hashOfToken(token: string): string {
 export function newToken(): { readonly token: string; readonly tokenSha256: string } {
   const token = randomBytes(TOKEN_BYTES).toString("base64url");
   return { token, tokenSha256: hashOfToken(token) };
+}
+
+/**
+ * A second copy of a token, which `kv` reads if the token's file is empty. In `kv user set … --new-token > FILE`, the
+ * shell empties FILE before `kv` starts. `kv init` creates the copy, and only a token that works is saved in it.
+ */
+export function fallbackOf(tokenFile: string): string {
+  return `${tokenFile}.fallback`;
+}
+
+export function saveFallback(tokenFile: string, token: string): Promise<void> {
+  return saveToken(fallbackOf(tokenFile), token);
+}
+
+export function saveToken(file: string, token: string): Promise<void> {
+  return changeFile(file, () => Promise.resolve(`${token}\n`), { file: 0o600, folder: 0o700 });
 }

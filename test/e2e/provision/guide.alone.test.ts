@@ -14,7 +14,7 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { Machines } from "./machines.ts";
 
 const GUIDE = "operate/install.md";
-const INSTALL = /ssh -t (\S+) sudo kv install (\w+)/g;
+const INSTALL = /ssh -t (\S+) 'sudo env PATH="\$PATH" kv install (\w+)'/g;
 const WAIT = { timeout: 120_000, interval: 2_000 };
 const ORIGINS = ["10.0.0.1:7080", "10.0.0.2:7080", "10.0.0.3:7080", "localhost:8443"];
 const RELOAD_NGINX = 'kill -HUP "$(cat nginx/nginx.pid)"';

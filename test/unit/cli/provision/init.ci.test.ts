@@ -37,13 +37,13 @@ const contents = (): Record<string, string> =>
 test("all files are private and ignored by Git, and no bundle has the CA's key or a token", async () => {
   await run("init DIR 192.0.2.1");
   expect([".", ...entries()].filter((file) => statSync(join(prod, file)).mode & 0o077)).toEqual([]);
-  expect(statSync(join(prod, "operator.token")).mode & 0o777).toBe(0o400);
   expect(read(".gitignore")).toMatch(/^\*$/m);
   expect(new Set(readdirSync(join(prod, "n1")))).toEqual(new Set(Object.values(BUNDLE_FILES)));
   for (const secret of ["ca.key", "operator.token", "prometheus.token"])
     expect(
       Object.values(contents()).filter((text) => text.includes(read(secret).trim())),
-    ).toHaveLength(1);
+    ).toHaveLength(secret === "operator.token" ? 2 : 1);
+  expect(read("operator.token.fallback")).toBe(read("operator.token"));
 });
 
 test("certificates name their hosts, expire on different days, and stay within 825 days", async () => {
