@@ -2504,7 +2504,8 @@ components:
       name: If-Modified-Since
       in: header
       description: |
-        A `Last-Modified` date. The response is 304 if the version is not newer. `If-None-Match` takes precedence.
+        A `Last-Modified` date. The response is 304 if the version is not newer, and the key has had no other write
+        since that second began. `If-None-Match` takes precedence.
       schema: { type: string }
       example: Sun, 06 Nov 1994 08:49:37 GMT
     ContentDigest:
@@ -2598,9 +2599,6 @@ components:
       }
     Last-Modified:
       required: true
-      description: |
-        The second of the write. For up to 4 s after the write it is the second before, so that `If-Modified-Since`
-        does not hide another write in the same second.
       schema:
         {
           type: string,

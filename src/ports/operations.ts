@@ -9,6 +9,7 @@ import type { Member } from "../core/layout/member.ts";
 import type { KeySelection } from "../core/listing/key-range.ts";
 import type { Condition } from "../core/version/strong/condition.ts";
 import type { Increment, Update, WriteEffects } from "../core/version/update.ts";
+import type { KvRecord } from "../core/version/record.ts";
 import type { Content, Version, VersionIdentity } from "../core/version/version.ts";
 import type { Span } from "./tracing.ts";
 import type { ListedMetadata } from "../core/listing/listed-metadata.ts";
@@ -159,6 +160,8 @@ export interface ReadResult {
   /** The session's new token, if the request belongs to a session. */
   readonly session?: string | undefined;
   readonly quorum: QuorumFacts;
+  /** What the result was taken from, which also lists the key's latest writes. A listing omits it. */
+  readonly record?: KvRecord | undefined;
 }
 
 /** Of the {@link WriteEffects}, only `isReplay` is reported in every mode, and the others in strong buckets. */

@@ -2,8 +2,6 @@ import { isBytes } from "../arguments.ts";
 import { fromBase64 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { fieldsOf, textIn } from "../../core/encoding/json-fields.ts";
-import { msOfTimestamp } from "../../core/hlc.ts";
-import { timestampOfEtag } from "../../core/version/etag.ts";
 import {
   jsonOf,
   problemOf,
@@ -104,7 +102,7 @@ export function interpretReading(response: HttpResponse): { readonly value: Read
       contentType: headers.get("content-type"),
       contentEncoding: headers.get("content-encoding"),
       etag: headers.get("etag"),
-      lastModified: lastModifiedOf(response),
+      lastModified: isoOf(headers.get("last-modified")),
       expiresAt: headers.get("kv-expires-at"),
       writeId: headers.get("kv-write-id"),
       context,
@@ -127,18 +125,6 @@ export function interpretReading(response: HttpResponse): { readonly value: Read
 /** Only a lease gets the field, so that other results keep their shape. */
 export function withLease<T extends Pick<Found, "lease">>(found: T, lease: unknown): T {
   return lease === true ? Object.assign(found, { lease }) : found;
-}
-
-/** For a few seconds after a write, a node's `Last-Modified` is one second early. The ETag has the exact time. */
-function lastModifiedOf({ headers }: HttpResponse): string | undefined {
-  const sentMs = Date.parse(headers.get("last-modified") ?? "");
-  if (Number.isNaN(sentMs)) return undefined;
-  const timestamp = timestampOfEtag(headers.get("etag") ?? "");
-  const isEarly =
-    timestamp !== undefined &&
-    msOfTimestamp(timestamp) >= sentMs + 1_000 &&
-    headers.get("last-modified") !== headers.get("date");
-  return new Date(isEarly ? sentMs + 1_000 : sentMs).toISOString();
 }
 
 /** @returns undefined if the text is not a date. */

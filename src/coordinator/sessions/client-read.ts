@@ -84,5 +84,6 @@ function resultOf(
     context: contextOf?.(key, record, view, modules),
     session: session?.tokenAfterRead(found, { shown: view, clock }),
     quorum: { needed, acked, epoch },
+    record,
   };
 }

@@ -95,7 +95,15 @@ function resultOf(
   const { version, siblings } = viewOf(record, NO_TIMESTAMP);
   const expired = !isWritable(mirror) && hidesExpiredLease(mirror, record, timestamps.reading());
   const quorum = { needed, acked, epoch };
-  return { version, expired, siblings, context: undefined, session: session?.token, quorum };
+  return {
+    version,
+    expired,
+    siblings,
+    context: undefined,
+    session: session?.token,
+    quorum,
+    record,
+  };
 }
 
 /**

@@ -291,6 +291,16 @@ export function evictedUpToOf(window: Uint8Array | undefined): HlcTimestamp {
   return window === undefined ? NO_TIMESTAMP : (new ByteReader(window).u64() as HlcTimestamp);
 }
 
+export function* incrementTimestampsOf(window: Uint8Array | undefined): Generator<HlcTimestamp> {
+  if (window === undefined) return;
+  const reader = new ByteReader(window, 8);
+  let entry: Entry | undefined;
+  while (!reader.ended) {
+    entry = readEntry(reader, entry);
+    yield entry.timestamp;
+  }
+}
+
 /** The entries that a replica must move into its write history when the window `after` replaces `before`. */
 export function* evictedEntries(
   before: Uint8Array,

@@ -98,19 +98,17 @@ export function isConditionalRead({ headers }: RequestHead): boolean {
 
 /**
  * Whether the client already has this version. Its date is used only if it sent no ETag (RFC 9110, section 13.1.3).
- * @param modifiedMs undefined if the response has no `Last-Modified`
+ * @param fitsDate whether a client with this date has it; undefined if the response has no `Last-Modified`
  */
 export function clientHasVersion(
   { headers }: RequestHead,
   etag: string,
-  modifiedMs?: number,
+  fitsDate?: (sinceMs: number) => boolean,
 ): boolean {
   const header = headers["if-none-match"];
   if (header === undefined) {
-    if (modifiedMs === undefined) return false;
-    const since = ifModifiedSinceMs(headers);
-    // Last-Modified has a resolution of one second.
-    return since !== undefined && Math.floor(modifiedMs / 1_000) * 1_000 <= since;
+    const sinceMs = ifModifiedSinceMs(headers);
+    return sinceMs !== undefined && fitsDate?.(sinceMs) === true;
   }
   // Splitting at commas may break another server's ETag, but that could not have matched anyway.
   return header.split(",").some((candidate) => {

@@ -1,7 +1,5 @@
 const DAY_MS = 24 * 3_600_000;
 const DAY_TEXT_LENGTH = "Thu, 01 Jan 1970 ".length;
-/** A write becomes visible after its timestamp: by up to the default request timeout, plus the offset of its clock. */
-const WRITE_LAG_MS = 3_000;
 
 /** Formats HTTP dates. `toUTCString` is slow, so the day part is cached. */
 export class HttpDates {
@@ -28,16 +26,11 @@ export class HttpDates {
   }
 
   /**
-   * The time for the `Last-Modified` header of a version that was written at `ms`.
-   *
-   * A date names a whole second. If a client got it while another write could still fall into that second, its
-   * `If-Modified-Since` would match that write too, for good. So until then it gets the second before, which matches
-   * neither. The header must also not be later than `Date` (RFC 9110, section 8.8.2.1), although an HLC timestamp may be.
+   * The `Last-Modified` header, capped at the current time. An HLC timestamp may be ahead of the clock, but the header
+   * must not be later than `Date` (RFC 9110, section 8.8.2.1).
    */
-  modifiedMs(ms: number): number {
-    const nowMs = this.#clock();
-    const secondMs = Math.floor(ms / 1_000) * 1_000;
-    return nowMs >= secondMs + 1_000 + WRITE_LAG_MS ? secondMs : Math.min(secondMs - 1_000, nowMs);
+  modified(ms: number): string {
+    return this.text(Math.min(ms, this.#clock()));
   }
 
   /** @param ms since 1970 */

@@ -2,6 +2,8 @@ import { DERIVED_ID_PREFIX } from "../../../core/attempts/derived-id.ts";
 import { KvError } from "../../../core/errors.ts";
 import { msOfTimestamp } from "../../../core/hlc.ts";
 import type { BucketName } from "../../../core/ids.ts";
+import { newestOtherWrite } from "../../../core/version/other-writes.ts";
+import type { Version } from "../../../core/version/version.ts";
 import { etagOf } from "../../../core/version/etag.ts";
 import type {
   ReadResult,
@@ -133,10 +135,7 @@ async function getKey(exchange: Exchange, target: KeyTarget, modules: RouteModul
   const session = sessionOf(request);
   const requested = { requestId, traceparent, span, user, bucket, key, r, timeoutMs, session };
   const result = wait
-    ? await operations.watch(
-        requested,
-        (found) => exchange.hasClientClosed || hasChanged(request, found, dates),
-      )
+    ? await operations.watch(requested, endOfWait(exchange))
     : await operations.read(requested);
   // The user may have lost access during the read or the wait. Check that even before a 404, which would reveal that
   // the key was deleted.
@@ -163,15 +162,47 @@ function checkSiblingRead(bucket: BucketName, wait: boolean, view: RouteModules[
   }
 }
 
-/** Whether the result differs from the version that the client has. If the client names none, any value counts. */
-function hasChanged(request: RequestHead, found: ReadResult, dates: HttpDates): boolean {
-  const { version, expired } = found;
-  if (isConflict(found)) return !clientHasVersion(request, siblingsEtag(found));
-  // The key has no value. That is a change only for a client that has one.
-  if (version?.content === undefined || expired) return isConditionalRead(request);
-  // A client that polls by date waits until it would get a later one, or it would poll in a busy loop.
-  const modifiedMs = dates.modifiedMs(msOfTimestamp(version.timestamp));
-  return !clientHasVersion(request, etagOf(version), modifiedMs);
+/**
+ * Whether a long poll ends: the result differs from the version that the client has. If it names none, any value counts.
+ *
+ * A date may fit several versions. Unless the key changes, the client then gets the value only at the timeout, or it
+ * would poll in a busy loop.
+ */
+function endOfWait(exchange: Exchange): (found: ReadResult) => boolean {
+  const { request } = exchange;
+  let firstEtag: string | undefined;
+  return (found) => {
+    const { version, expired } = found;
+    if (exchange.hasClientClosed) return true;
+    if (isConflict(found)) return !clientHasVersion(request, siblingsEtag(found));
+    // The key has no value. That is a change only for a client that has one.
+    if (version?.content === undefined || expired) return isConditionalRead(request);
+    const etag = etagOf(version);
+    firstEtag ??= etag;
+    if (etag !== firstEtag) return !hasVersion(request, version, found);
+    return !clientHasVersion(request, etag, (sinceMs) => isWrittenBy(version, sinceMs));
+  };
+}
+
+/**
+ * A date names a whole second. So it proves that the client has the version only if the key has had no other write since
+ * that second began: the client may have got the date with that one.
+ */
+function hasVersion(
+  request: RequestHead,
+  version: Version,
+  { record }: Pick<ReadResult, "record">,
+): boolean {
+  return clientHasVersion(
+    request,
+    etagOf(version),
+    (sinceMs) =>
+      isWrittenBy(version, sinceMs) && msOfTimestamp(newestOtherWrite(record, version)) < sinceMs,
+  );
+}
+
+function isWrittenBy({ timestamp }: Version, secondMs: number): boolean {
+  return msOfTimestamp(timestamp) < secondMs + 1_000;
 }
 
 /**
@@ -185,8 +216,8 @@ function respondWithOneSibling(
   dates: HttpDates,
 ): void {
   const version = siblingOf(result, dot);
-  const { session, quorum } = result;
-  const shown = { version, expired: false, context: undefined, session, quorum };
+  const { session, quorum, record } = result;
+  const shown = { version, expired: false, context: undefined, session, quorum, record };
   respondWithVersion(exchange, shown, dates);
 }
 
@@ -205,7 +236,7 @@ function respondWithSiblings(exchange: Exchange, result: ReadResult): void {
 
 function respondWithVersion(
   exchange: Exchange,
-  result: Pick<ReadResult, "version" | "expired" | "context" | "session" | "quorum">,
+  result: Omit<ReadResult, "siblings">,
   dates: HttpDates,
 ): void {
   const { request } = exchange;
@@ -215,11 +246,10 @@ function respondWithVersion(
   const headers = ["ETag", etag, "KV-Write-Id", version.writeId, "KV-Quorum", quorumText(quorum)];
   headers.push(...NO_CACHE_HEADER, ...tokenHeaders(result));
   const { content, timestamp, expiresAt } = version;
-  const modifiedMs = msOfTimestamp(timestamp);
-  if (clientHasVersion(request, etag, modifiedMs)) return exchange.respond(304, headers);
+  if (hasVersion(request, version, result)) return exchange.respond(304, headers);
   if (expiresAt !== undefined) headers.push("KV-Expires-At", new Date(expiresAt).toISOString());
   if (leaseFlagOf(version)) headers.push("KV-Lease", "true");
-  headers.push("Last-Modified", dates.text(dates.modifiedMs(modifiedMs)));
+  headers.push("Last-Modified", dates.modified(msOfTimestamp(timestamp)));
   headers.push("Content-Type", content.contentType ?? DEFAULT_CONTENT_TYPE);
   if (content.contentEncoding !== undefined) {
     headers.push("Content-Encoding", content.contentEncoding);

@@ -78,7 +78,6 @@ const noKeys = async () => ({ cursor: "0", keys: [], uncovered: [] });
 /** Starts the HTTP API of n1, one of three members, on a free port with stubbed operations. */
 export function startApi(overrides: {
   readonly options?: Partial<HttpApiOptions>;
-  readonly wallMs?: () => number;
   readonly operations?: Partial<Operations>;
   readonly mirrors?: Partial<Mirrors>;
   readonly view?: Partial<NodeView>;
@@ -117,7 +116,7 @@ export function startApi(overrides: {
       ...overrides.options,
     },
     {
-      clock: { ...systemClock, wallMs: overrides.wallMs ?? (() => systemClock.wallMs()) },
+      clock: systemClock,
       operations: {
         read: () => Promise.reject(new Error("read is not stubbed")),
         watch: () => Promise.reject(new Error("watch is not stubbed")),

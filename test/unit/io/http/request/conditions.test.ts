@@ -109,12 +109,12 @@ test.each([
   ['"b"', false],
   ["a", false],
 ])('If-None-Match: %s matches the ETag "a": %s', (text, isMatch) => {
-  // `clientHasVersion(request, etag, modifiedMs)`: whether the client already has that version.
+  // `clientHasVersion(request, etag, fitsDate)`: whether the client already has that version.
   expect(clientHasVersion(requestWith({ "If-None-Match": text }), '"a"')).toBe(isMatch);
 });
 
 describe("If-Modified-Since (RFC 9110, section 13.1.3)", () => {
-  const MODIFIED_MS = Date.UTC(2026, 0, 1, 12, 0, 0, 700);
+  const fitsDate = (sinceMs: number): boolean => sinceMs >= Date.UTC(2026, 0, 1, 12);
 
   test.each([
     ["Thu, 01 Jan 2026 12:00:00 GMT", true],
@@ -125,7 +125,7 @@ describe("If-Modified-Since (RFC 9110, section 13.1.3)", () => {
     "with the date %s, a value written at 12:00:00.7 counts as unmodified: %s",
     (since, isMatch) => {
       const request = requestWith({ "If-Modified-Since": since });
-      expect(clientHasVersion(request, '"a"', MODIFIED_MS)).toBe(isMatch);
+      expect(clientHasVersion(request, '"a"', fitsDate)).toBe(isMatch);
       // Without a modification time, no date matches.
       expect(clientHasVersion(request, '"a"')).toBe(false);
       // Only a valid date makes the read conditional.
@@ -136,6 +136,6 @@ describe("If-Modified-Since (RFC 9110, section 13.1.3)", () => {
   test("is ignored if If-None-Match is present", () => {
     const since = "Thu, 01 Jan 2026 13:00:00 GMT";
     const request = requestWith({ "If-Modified-Since": since, "If-None-Match": '"b"' });
-    expect(clientHasVersion(request, '"a"', MODIFIED_MS)).toBe(false);
+    expect(clientHasVersion(request, '"a"', fitsDate)).toBe(false);
   });
 });

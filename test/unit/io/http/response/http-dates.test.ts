@@ -17,11 +17,9 @@ test("a Last-Modified header is never later than the Date header", () => {
   let ms = Date.UTC(2026, 0, 1, 12, 0, 0, 999);
   const dates = new HttpDates(() => ms);
   for (const aheadMs of [-5_000, 0, 1, 60_000]) {
-    expect(Date.parse(dates.text(dates.modifiedMs(ms + aheadMs)))).toBeLessThanOrEqual(
-      Date.parse(dates.now()),
-    );
+    expect(Date.parse(dates.modified(ms + aheadMs))).toBeLessThanOrEqual(Date.parse(dates.now()));
   }
-  expect(dates.text(dates.modifiedMs(ms - 5_000))).toBe("Thu, 01 Jan 2026 11:59:55 GMT");
+  expect(dates.modified(ms - 5_000)).toBe("Thu, 01 Jan 2026 11:59:55 GMT");
   ms += 1;
   expect(dates.now()).toBe("Thu, 01 Jan 2026 12:00:01 GMT");
 });
