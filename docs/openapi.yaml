@@ -3365,13 +3365,13 @@ components:
         - required: [name, mode, n, r, w, durability, readRepair, ttlSeconds, valueBytesMax]
           properties:
             name: { type: string }
-            transition: { $ref: "#/components/schemas/Transition" }
     Bucket:
       allOf:
         - $ref: "#/components/schemas/NamedBucket"
         - required: [documentVersion]
           properties:
             documentVersion: { $ref: "#/components/schemas/DocumentVersion" }
+            transition: { $ref: "#/components/schemas/Transition" }
       unevaluatedProperties: false
     Ttl: { type: number, minimum: 0.001, maximum: 316224000 }
     Counter: { type: integer, minimum: -9007199254740991, maximum: 9007199254740991 }
@@ -3577,6 +3577,10 @@ components:
           items:
             $ref: "#/components/schemas/NamedBucket"
             unevaluatedProperties: false
+        transitions:
+          description: By bucket name. Absent if no change is pending.
+          type: object
+          additionalProperties: { $ref: "#/components/schemas/Transition" }
         removed:
           description: Names of removed buckets that cannot be reused yet.
           type: array

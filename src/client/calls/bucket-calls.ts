@@ -51,8 +51,24 @@ export const LIST_BUCKETS: ConfigCall<BucketList> = {
   target: "/v1/buckets",
   headers: {},
   body: undefined,
-  interpret: (response) => interpretObject(response, "buckets"),
+  interpret(response) {
+    const listed = interpretObject<SentBucketList>(response, "buckets");
+    return "value" in listed ? { value: withTransitions(listed.value) } : listed;
+  },
 };
+
+interface SentBucketList extends BucketList {
+  readonly transitions?: Readonly<Record<string, QuorumTransition>>;
+}
+
+function withTransitions({ transitions, ...list }: SentBucketList): BucketList {
+  if (transitions === undefined) return list;
+  const byName = new Map(Object.entries(transitions));
+  const buckets = list.buckets.map((bucket) =>
+    byName.has(bucket.name) ? { ...bucket, transition: byName.get(bucket.name) } : bucket,
+  );
+  return { ...list, buckets };
+}
 
 export function showBucketCall(name: string): ConfigCall<Bucket> {
   return {

@@ -28,11 +28,13 @@ export async function listValues(
   modules: ListValuesModules,
 ): Promise<ListResult> {
   const { admission, clock, cursors, listings } = modules;
-  const { bucket, r, session, requestId, traceparent, span, user } = request;
+  const { bucket, session, requestId, traceparent, span, user } = request;
   const begun = clock.now();
   const timeoutMs = admission.timeoutMs(request.timeoutMs);
   const listed = await listings.list(request);
   const { listedValues = [] } = listed;
+  // A key that only some replicas have is read from as many as it was listed from.
+  const r = request.r === undefined || request.r === "all" ? request.r : listed.quorum.needed;
   const keysToRead = listed.keys.filter((_, at) => listedValues[at] === undefined);
   const listedBytes = listedValues.reduce(
     (sum, it) => sum + (it?.version?.content?.value.length ?? 0),

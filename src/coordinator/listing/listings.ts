@@ -1,3 +1,4 @@
+import { exhaustiveR } from "../../core/buckets/quorum-transition.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isFinal, notFinal } from "../../core/layout/finalisation.ts";
@@ -99,8 +100,9 @@ export class Listings {
     const session =
       request.session === undefined ? undefined : sessions.parse(request.session, mirror);
     const rOf = (replicas: ReplicaSet): number => {
+      const chosen = quorumOf("r", request.r, { properties, replicas });
+      const requested = request.r === undefined ? chosen : exhaustiveR(chosen, replicas);
       // To include its own writes, a session needs as many replicas as the least replicated of them requires.
-      const requested = quorumOf("r", request.r, { properties, replicas });
       return Math.max(requested, Math.min(session?.replicasToReadMax ?? 1, replicas.n));
     };
     const replicasOf = (one: number): ReplicaSet => layout.replicaSet(one, properties);

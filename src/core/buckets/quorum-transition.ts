@@ -103,3 +103,14 @@ export function coveringR(
   const overlapping = n + 1 - storedW;
   return Math.max(wanted, storedW >= majority(n) ? overlapping : Math.min(r, overlapping));
 }
+
+/**
+ * The R of a listing that names one. If that overlaps W, it overlaps all earlier writes too, whatever that costs: backups
+ * and prefix deletes choose their R in order to miss no key, and those of release 0.9.0 do not know `storedW`.
+ */
+export function exhaustiveR(
+  wanted: number,
+  { n, w, storedW = w }: Pick<Sizes, "n" | "w"> & { readonly storedW?: number },
+): number {
+  return wanted + w > n ? Math.max(wanted, n + 1 - storedW) : wanted;
+}

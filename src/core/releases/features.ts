@@ -141,6 +141,8 @@ export const FEATURES = {
   users: { since: "0.9.0", sent: "final" },
   /** An `Idempotency-Key` is hashed with the meaning of its request, not its bytes: `attempts/derived-id.ts`. */
   "canonical-ids": { since: "0.10.0", sent: "final" },
+  /** The JSON of one bucket has its `transition`, which clients may send back: `http/routes/bucket-routes.ts`. */
+  "shown-transitions": { since: "0.10.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },
   /** Coordinator-only nodes: `messages/coordinator-heartbeat.ts`. */

@@ -4,6 +4,8 @@ import { KvError } from "../../../core/errors.ts";
 import { parseBucketName, type BucketName } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import { propertiesJson } from "../../../core/layout/config-json.ts";
+import { isFinal } from "../../../core/layout/finalisation.ts";
+import { FEATURES } from "../../../core/releases/features.ts";
 import { mayUse, type User } from "../../../core/access/users.ts";
 import { clusterUsage } from "../../../core/usage/cluster-usage.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
@@ -67,24 +69,33 @@ function bucketListJson(clusterConfig: ClusterConfig, user: User): unknown {
   const { version, buckets, removed } = clusterConfig;
   const shown = (names: Iterable<BucketName>) =>
     [...names].filter((name) => mayUse(user, name)).toSorted();
+  const names = shown(buckets.keys());
+  const transitions = names.flatMap((name) => {
+    const transition = buckets.get(name)?.transition;
+    return transition === undefined ? [] : [[name, transition] as const];
+  });
   return {
     documentVersion: version,
-    buckets: shown(buckets.keys()).map((name) => bucketJson(clusterConfig, name)),
+    buckets: names.map((name) => bucketJson(clusterConfig, name)),
+    // Not in the buckets: a backup of release 0.9.0 stores every field of those, and restores it as a property.
+    transitions: transitions.length === 0 ? undefined : Object.fromEntries(transitions),
     // The names of removed buckets, which stay reserved while a member may still store their data.
     removed: shown(removed),
   };
 }
 
 function versionedBucketJson(clusterConfig: ClusterConfig, name: BucketName): unknown {
-  return { documentVersion: clusterConfig.version, ...bucketJson(clusterConfig, name) };
+  // A client may send the bucket back through another node, and one of release 0.9.0 would reject this field.
+  const isShown = isFinal(clusterConfig, FEATURES["shown-transitions"].since);
+  const transition = isShown ? clusterConfig.buckets.get(name)?.transition : undefined;
+  return { documentVersion: clusterConfig.version, ...bucketJson(clusterConfig, name), transition };
 }
 
 function bucketJson({ buckets }: ClusterConfig, name: BucketName): object {
   const properties = buckets.get(name);
   if (properties === undefined) throw bucketNotFound(name);
   // An unset quota is omitted, because clients send these properties back, also to releases that have no quotas.
-  const { quotaBytes, transition } = properties;
-  return { name, ...propertiesJson(properties), quotaBytes, transition };
+  return { name, ...propertiesJson(properties), quotaBytes: properties.quotaBytes };
 }
 
 /**

@@ -1,6 +1,7 @@
 // The node is one of three members. `documentVersion` is the version of the cluster configuration, initially 1.
 import { afterEach, describe, expect, test } from "vitest";
 import { completeReadQuorum, type Bucket } from "../../../../../src/client/calls/bucket-calls.ts";
+import { KvClient } from "../../../../../src/client/client.ts";
 import { KvError } from "../../../../../src/core/errors.ts";
 import { parseBucketName } from "../../../../../src/core/ids.ts";
 import { changedConfig } from "../../../../../src/core/layout/config-change.ts";
@@ -46,7 +47,7 @@ describe("PUT /v1/buckets/{bucket}", () => {
   });
 
   test("shows a pending change of R and W, which a backup counts on and a client may send back", async () => {
-    const finalisation = { release: "0.9.0", identity: "0".repeat(16) };
+    const finalisation = { release: "0.10.0", identity: "0".repeat(16) };
     let config: typeof INITIAL_CONFIG = { ...INITIAL_CONFIG, finalisation };
     const opened = await startApi({
       change: (change) => Promise.resolve((config = changedConfig(config, change))),
@@ -59,6 +60,22 @@ describe("PUT /v1/buckets/{bucket}", () => {
     expect(pending).toMatchObject({ r: 2, w: 2, transition: { r: 3, w: 2, storedW: 1 } });
     expect(completeReadQuorum(pending)).toBe(3);
     expect(await set({ ...pending, name: undefined, documentVersion: undefined })).toEqual(pending);
+  });
+
+  test("keeps a pending change out of what release 0.9.0 stores or is sent back", async () => {
+    const finalisation = { release: "0.9.0", identity: "0".repeat(16) };
+    const change = { kind: "put", name: parseBucketName("b"), expect: "any" } as const;
+    const clusterConfig = [1, 2].reduce<typeof INITIAL_CONFIG>(
+      (config, size) => changedConfig(config, { ...change, properties: { r: size, w: size } }),
+      { ...INITIAL_CONFIG, finalisation },
+    );
+    api = await startApi({ view: { clusterConfig } });
+    expect(await (await fetchFrom(api, "/v1/buckets/b")).json()).not.toHaveProperty("transition");
+    const list = await (await fetchFrom(api, "/v1/buckets")).json();
+    expect(list).not.toHaveProperty("buckets.0.transition");
+    expect(list).toHaveProperty("transitions.b.storedW", 1);
+    await using client = new KvClient({ endpoints: [`127.0.0.1:${api.address.port}`] });
+    expect(await client.admin.buckets()).toHaveProperty("buckets.0.transition.storedW", 1);
   });
 
   test("accepts a request without a body", async () => {
