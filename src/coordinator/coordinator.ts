@@ -27,6 +27,7 @@ import type {
   ReadResult,
   SentRequest,
   ValueLimits,
+  AgreedWriteId,
   WriteIdLookup,
   WriteRequest,
   WriteResult,
@@ -64,8 +65,8 @@ import { labelOfWrite } from "../core/key-operations.ts";
 import type { Intent } from "../core/version/strong/intent.ts";
 import { resolveIntent } from "./intents/resolve.ts";
 import { Transactions } from "./transactions/transactions.ts";
-import { lookupRequestOf, usedIdOf } from "./write-id-lookup.ts";
-import { derivesCanonicalIds } from "../core/attempts/derived-id.ts";
+import { lookupRequestOf, agreeOnId } from "./write-id-lookup.ts";
+import { idPolicyOf } from "../core/attempts/id-policy.ts";
 import { assert } from "../core/assert.ts";
 import { hex } from "../core/encoding/bytes.ts";
 
@@ -294,7 +295,7 @@ export class Coordinator implements Operations {
     return await protocol.write(write, modules);
   }
 
-  async requiredWriteId(lookup: WriteIdLookup): Promise<WriteId | undefined> {
+  async agreeOnWriteId(lookup: WriteIdLookup): Promise<AgreedWriteId> {
     const { clock, clusterConfig } = this.#modules;
     const admission = this.#admission;
     const request = lookupRequestOf(lookup);
@@ -306,12 +307,17 @@ export class Coordinator implements Operations {
     await admission.caughtUp(refused, until, operation);
     if (routeOf(operation, clusterConfig()).needsLease)
       await admission.awaitLease(refused, until, operation);
-    if (!derivesCanonicalIds(clusterConfig(), lookup.releases)) return lookup.verbatimId;
+    const { mustCheck, preferred } = idPolicyOf(clusterConfig(), lookup, clock.wallMs());
+    if (!mustCheck) return { writeId: lookup[preferred], isStored: false };
     checkWritable(clusterConfig(), request.bucket, refused);
     const { target, quorum: w, version, needsLease } = routeOf(operation, clusterConfig());
     const about = { op: "read", mode: target.properties.mode, key: target.key, request } as const;
     return admission.run({ ...about, timeoutMs, begun, refused, version, needsLease }, (deadline) =>
-      usedIdOf(lookup, { request, content: undefined, target, w, deadline }, this.#modules),
+      agreeOnId(
+        { ...lookup, preferred },
+        { request, content: undefined, target, w, deadline },
+        this.#modules,
+      ),
     );
   }
 

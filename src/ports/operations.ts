@@ -3,7 +3,7 @@ import type { Explanation } from "../core/explain/explanation.ts";
 import type { KvError, Outcome } from "../core/errors.ts";
 import type { HlcTimestamp } from "../core/hlc.ts";
 import type { BucketName, Key, WriteId, NodeId } from "../core/ids.ts";
-import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
+import type { IdCircumstances } from "../core/attempts/id-policy.ts";
 import type { Epoch } from "../core/layout/layout.ts";
 import type { Member } from "../core/layout/member.ts";
 import type { KeySelection } from "../core/listing/key-range.ts";
@@ -106,11 +106,17 @@ export interface WriteIdLookup
   extends
     Traced,
     KeyAddress,
+    IdCircumstances,
     Pick<WriteRequest, "arrival" | "attempt" | "condition" | "sentAfter" | "timeoutMs" | "update"> {
   readonly verbatimId: WriteId;
   readonly canonicalId: WriteId;
-  readonly releases: readonly MemberReleaseInfo[];
   readonly w?: QuorumChoice | undefined;
+}
+
+export interface AgreedWriteId {
+  readonly writeId: WriteId;
+  /** The key was found to have this id from an earlier attempt. */
+  readonly isStored: boolean;
 }
 
 /** How a request reached this node. */
@@ -363,13 +369,11 @@ export interface Operations {
   watch(request: ReadRequest, isChanged: (found: ReadResult) => boolean): Promise<ReadResult>;
   write(request: WriteRequest): Promise<WriteResult>;
   /**
-   * The id that a write with an `Idempotency-Key` must take: the verbatim one until the upgrade from 0.9.0 is
-   * finalised, and then the one that an earlier attempt has used. It applies nothing.
+   * The id that a write with an `Idempotency-Key` must take: the same for all its attempts. It applies nothing.
    *
-   * @returns undefined if this key does not require either
    * @throws KvError as a write does, also if the replicas cannot tell
    */
-  requiredWriteId(lookup: WriteIdLookup): Promise<WriteId | undefined>;
+  agreeOnWriteId(lookup: WriteIdLookup): Promise<AgreedWriteId>;
   /**
    * Checks a put before its value is read, so that the client does not upload a value that would be rejected anyway.
    * It reserves nothing, and `write` repeats the checks.

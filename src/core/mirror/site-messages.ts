@@ -53,6 +53,8 @@ export interface SiteState {
   readonly problem?: string | undefined;
   /** The site's last poll reached the mirror that it is paired with. Releases up to 0.7.0 omit it. */
   readonly reachesPeer?: boolean | undefined;
+  /** The site has finalised its upgrade to 0.10.0, and so recognises canonical write ids. */
+  readonly knowsCanonicalIds?: boolean | undefined;
 }
 
 export interface RecordPage {

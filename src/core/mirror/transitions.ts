@@ -87,6 +87,13 @@ export function arePaired(local: Mirror, peer: Mirror): boolean {
   return local.peerId === peer.id && peer.peerId === local.id && local.epoch === peer.epoch;
 }
 
+/** Records that the paired peer is finalised. That is never undone, even if a node responds from an older configuration. */
+export function withFinalPeer(local: Mirror, { knowsCanonicalIds, mirror }: SiteState): Mirror {
+  const isNews =
+    knowsCanonicalIds === true && local.peerId === mirror.id && local.finalPeerId !== mirror.id;
+  return isNews ? { ...local, finalPeerId: mirror.id } : local;
+}
+
 export function canReplicate(sender: Mirror, receiver: Mirror): boolean {
   const isPaused = sender.isPaused || receiver.isPaused;
   return arePaired(sender, receiver) && isSending(sender) && isReceiving(receiver) && !isPaused;

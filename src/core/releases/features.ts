@@ -139,7 +139,7 @@ export const FEATURES = {
   "intent-logs": { since: "0.9.0", sent: "known" },
   /** The cluster configuration may hold users: `access/stored-users.ts`. */
   users: { since: "0.9.0", sent: "final" },
-  /** An `Idempotency-Key` is hashed with the meaning of its request, not its bytes: `attempts/derived-id.ts`. */
+  /** An `Idempotency-Key` is hashed with the meaning of its request, not its bytes: `attempts/id-policy.ts`. */
   "canonical-ids": { since: "0.10.0", sent: "final" },
   /** The JSON of one bucket has its `transition`, which clients may send back: `http/routes/bucket-routes.ts`. */
   "shown-transitions": { since: "0.10.0", sent: "final" },

@@ -9,6 +9,8 @@ import { PROJECT } from "../project.ts";
 /** The commit of the previous release, whose nodes run in one cluster with those of the current one. */
 export const PREVIOUS_COMMIT = "3ee631f1";
 export const PREVIOUS_VERSION = "0.9.0";
+/** The last release that derives only verbatim write ids. */
+export const RELEASE_0_9_0 = "3ee631f1";
 /** The commit of release 0.8.0, for tests of the features that are gated on 0.9.0. */
 export const RELEASE_0_8_0 = "660da3d7";
 /** The commit of release 0.7.0, for tests of the features that are gated on 0.8.0. */

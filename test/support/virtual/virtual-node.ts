@@ -184,6 +184,10 @@ export class VirtualNode extends Machine {
     return this.node?.hasClusterConfig === true;
   }
 
+  get upgrade(): ServedNode["upgrade"] {
+    return this.#running.upgrade;
+  }
+
   get clusterConfig(): ClusterConfig {
     return this.#running.clusterConfig;
   }

@@ -1,14 +1,14 @@
-import {
-  CANONICAL_ID_PREFIX,
-  DERIVED_ID_PREFIX,
-  mayHaveVerbatimId,
-} from "../../../core/attempts/derived-id.ts";
+import { CANONICAL_ID_PREFIX, DERIVED_ID_PREFIX } from "../../../core/attempts/derived-id.ts";
+import { idPolicyOf, type IdCircumstances } from "../../../core/attempts/id-policy.ts";
+import { compareBytes } from "../../../core/encoding/bytes.ts";
 import { KvError } from "../../../core/errors.ts";
 import { parseWriteId, type WriteId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import { isFinal } from "../../../core/layout/finalisation.ts";
+import type { Instant } from "../../../ports/clock.ts";
 import type { NodeView } from "../../../ports/node-view.ts";
 import type {
+  AgreedWriteId,
   BatchItem,
   KeyAddress,
   Operations,
@@ -34,6 +34,8 @@ const HAPROXY_LAST_HEADERS =
 interface Sent {
   readonly request: RequestHead;
   readonly user: string | undefined;
+  readonly receivedAt: Instant;
+  readonly sentAfter: Instant;
 }
 
 interface SentBatch {
@@ -44,10 +46,10 @@ interface SentBatch {
 }
 
 type Ids = Pick<WriteIdLookup, "canonicalId" | "verbatimId">;
-type KeyedWrite = Omit<WriteIdLookup, keyof Ids | "releases">;
+type KeyedWrite = Omit<WriteIdLookup, keyof Ids | keyof IdCircumstances>;
 
 interface Modules {
-  readonly operations: Pick<Operations, "requiredWriteId">;
+  readonly operations: Pick<Operations, "agreeOnWriteId">;
   readonly view: Pick<NodeView, "clusterConfig" | "upgrade">;
 }
 
@@ -60,9 +62,12 @@ export class IdempotencyKey {
   readonly #request: RequestHead;
   /** The key and the user, with which every hash begins. */
   readonly #scope: readonly unknown[];
+  readonly #delayMs: number;
   readonly #modules: Modules;
 
-  private constructor(key: string, { request, user }: Sent, modules: Modules) {
+  private constructor(key: string, sent: Sent, modules: Modules) {
+    const { receivedAt, request, sentAfter, user } = sent;
+    this.#delayMs = receivedAt - sentAfter;
     this.#request = request;
     this.#scope = [key, user];
     this.#modules = modules;
@@ -86,9 +91,9 @@ export class IdempotencyKey {
   /** @throws KvError as a write does */
   async idOfWrite(write: WriteRequest): Promise<WriteId> {
     const canonicalId = this.#canonicalId("write", [meaningOf({ ...write, writeId: undefined })]);
-    if (!this.#needsLookup(write)) return canonicalId;
+    if (!this.#mayBeVerbatim([write])) return canonicalId;
     const verbatimId = this.#verbatimId(write.content?.value);
-    return (await this.#requiredId(write, { canonicalId, verbatimId })) ?? canonicalId;
+    return (await this.#agree(write, { canonicalId, verbatimId })).writeId;
   }
 
   /** @throws KvError as a write does */
@@ -98,17 +103,23 @@ export class IdempotencyKey {
     request: Omit<KeyedWrite, keyof KeyAddress>,
   ): Promise<WriteId> {
     const canonicalId = this.#canonicalId("transaction", operations.map(meaningOfOperation));
-    const written = operations.filter(({ write }) => write !== undefined);
-    if (!written.some((operation) => this.#needsLookup(operation))) return canonicalId;
+    const written = operations
+      .filter(({ write }) => write !== undefined)
+      .toSorted(
+        (a, b) =>
+          Number(a.bucket > b.bucket) - Number(a.bucket < b.bucket) || compareBytes(a.key, b.key),
+      );
+    if (!this.#mayBeVerbatim(written)) return canonicalId;
     const ids = { canonicalId, verbatimId: this.#verbatimId(body) };
-    const lookups = written.map(({ bucket, key }) =>
-      this.#requiredId({ ...request, bucket, key }, ids),
+    const agreements = written.map(({ bucket, key }) =>
+      this.#agree({ ...request, bucket, key }, ids, written),
     );
-    // One key that knows an id settles it, even if another cannot tell.
-    for (const result of await Promise.allSettled(lookups))
-      if (result.status === "fulfilled" && result.value !== undefined) return result.value;
-    await Promise.all(lookups);
-    return canonicalId;
+    // One key that has stored an id settles it, even if another cannot tell.
+    for (const result of await Promise.allSettled(agreements))
+      if (result.status === "fulfilled" && result.value.isStored) return result.value.writeId;
+    // Concurrent attempts may agree on different ids at different keys, so the same key decides for all of them.
+    const [first] = await Promise.all(agreements);
+    return first?.writeId ?? canonicalId;
   }
 
   /**
@@ -136,12 +147,12 @@ export class IdempotencyKey {
       if (item.kind === "read" || !lacksId(item, at) || denials[at] !== undefined) return;
       const canonicalId = parseWriteId(`${canonical}:${rank}`);
       identified[at] = { ...item, writeId: canonicalId };
-      if (!this.#needsLookup(item)) return;
+      if (!this.#mayBeVerbatim([item])) return;
       verbatim ??= this.#verbatimId(body);
       const ids = { canonicalId, verbatimId: parseWriteId(`${verbatim}:${at}`) };
       try {
-        const writeId = await this.#requiredId({ ...item, timeoutMs }, ids);
-        if (writeId !== undefined) identified[at] = { ...item, writeId };
+        const { writeId } = await this.#agree({ ...item, timeoutMs }, ids);
+        identified[at] = { ...item, writeId };
       } catch (error) {
         if (!(error instanceof KvError)) throw error;
         identified[at] = error;
@@ -161,13 +172,27 @@ export class IdempotencyKey {
     return parseWriteId(DERIVED_ID_PREFIX + hashOf(fields, body));
   }
 
-  #needsLookup({ bucket }: KeyAddress): boolean {
-    return mayHaveVerbatimId(this.#modules.view.clusterConfig, bucket, Date.now());
+  /** If not, the verbatim id need not be computed, which hashes the request a second time. */
+  #mayBeVerbatim(written: readonly KeyAddress[]): boolean {
+    const { clusterConfig } = this.#modules.view;
+    const policy = idPolicyOf(clusterConfig, this.#circumstances(written), Date.now());
+    return policy.mustCheck || policy.preferred === "verbatimId";
   }
 
-  #requiredId(write: KeyedWrite, ids: Ids): Promise<WriteId | undefined> {
-    const { operations, view } = this.#modules;
-    return operations.requiredWriteId({ ...write, ...ids, releases: view.upgrade.releases });
+  #agree(
+    write: KeyedWrite,
+    ids: Ids,
+    written: readonly KeyAddress[] = [write],
+  ): Promise<AgreedWriteId> {
+    const lookup = { ...write, ...ids, ...this.#circumstances(written) };
+    return this.#modules.operations.agreeOnWriteId(lookup);
+  }
+
+  #circumstances(written: readonly KeyAddress[]): IdCircumstances {
+    const { view } = this.#modules;
+    // They matter only until the first finalisation, and take time to collect.
+    const releases = view.clusterConfig.finalisation === undefined ? view.upgrade.releases : [];
+    return { buckets: written.map(({ bucket }) => bucket), releases, delayMs: this.#delayMs };
   }
 }
 

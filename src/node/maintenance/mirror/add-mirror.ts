@@ -17,7 +17,7 @@ import {
 import { copiedProperties } from "../../../core/mirror/properties.ts";
 import type { SiteState } from "../../../core/mirror/site-messages.ts";
 import type { MirrorAction } from "../../../core/mirror/status.ts";
-import { enterPhase } from "../../../core/mirror/transitions.ts";
+import { enterPhase, withFinalPeer } from "../../../core/mirror/transitions.ts";
 import { sleep } from "../../../ports/clock.ts";
 import type { MirrorModules } from "./modules.ts";
 import { SIBLINGS_REPLICAS_MAX } from "../../../core/version/siblings/successor.ts";
@@ -87,7 +87,8 @@ export async function addMirror(
     return localSite.change(bucket, previous, added);
   }
   const source = await availableSource(bucket, added, modules);
-  const paired = { ...added, peerId: source.mirror.id, peerSite: source.mirror.site };
+  const { id: peerId, site: peerSite } = source.mirror;
+  const paired = withFinalPeer({ ...added, peerId, peerSite }, source);
   const properties = copiedProperties(source.properties);
   if (!config.buckets.has(bucket))
     return localSite.change(bucket, previous, enterPhase(paired, "joining"), {

@@ -1,3 +1,5 @@
+import { isFinal } from "../../../core/layout/finalisation.ts";
+import { FEATURES } from "../../../core/releases/features.ts";
 import { ConcurrencyLimit } from "../../../coordinator/admission/concurrency-limit.ts";
 import { confirmConfig } from "../../../coordinator/admission/config-guard.ts";
 import { propertiesOf } from "../../../coordinator/target.ts";
@@ -217,6 +219,7 @@ export class MirrorService implements Mirrors {
         problem,
         // Tells a would-be target that this site still replicates with another; undefined if the last poll failed.
         reachesPeer: report?.peer && report.peer.id === mirror.peerId,
+        knowsCanonicalIds: isFinal(clusterConfig(), FEATURES["canonical-ids"].since),
         ...page,
       },
       request,

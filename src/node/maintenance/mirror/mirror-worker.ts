@@ -11,6 +11,7 @@ import {
   canReplicate,
   enterPhase,
   reactionTo,
+  withFinalPeer,
 } from "../../../core/mirror/transitions.ts";
 import { FEATURES } from "../../../core/releases/features.ts";
 import { reasonText } from "../../../core/response.ts";
@@ -185,7 +186,7 @@ export class MirrorWorker {
     // 3. Raise this site's mark (see `#notePeer`). That changes the checkpoint, and not `local`.
     const mustDiverge = reactionTo(local, state.mirror) === "diverge";
     let next = mustDiverge ? local : await this.#restoreCheck.react(local, state);
-    if (next === local) next = await this.#controller.react(local, state);
+    if (next === local) next = withFinalPeer(await this.#controller.react(local, state), state);
     if (next === local) await this.#restoreCheck.advance(local, state);
     return this.#change(local, next);
   }

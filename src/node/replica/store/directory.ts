@@ -238,12 +238,17 @@ export class Directory {
   }
 
   /**
-   * When this release took the directory over from another, in Unix milliseconds; 0 if no other ever used it. The delay
+   * When this release took the directory over from another, in Unix milliseconds; 0 in a new cluster. The delay
    * before an upgrade is finalised automatically counts from the latest such time among the members
    * (`autoFinaliseAtMs`).
    */
   get releaseSinceMs(): number {
     return this.#identity.since ?? 0;
+  }
+
+  /** Makes a new directory count as upgraded at this time, because it belongs to a cluster that is not new. */
+  async markUpgraded(since: number, store: WriteDurably): Promise<void> {
+    await this.#update((current) => ({ ...current, since }), { store });
   }
 
   /** The previous runs, oldest first. */

@@ -1,36 +1,54 @@
 // Which id a write with an Idempotency-Key takes around the upgrade from 0.9.0. N=3 and R=W=2 throughout.
 import { expect, test } from "vitest";
-import {
-  CANONICAL_ID_PREFIX,
-  DERIVED_ID_PREFIX,
-} from "../../../../src/core/attempts/derived-id.ts";
-import { parseWriteId, type WriteId } from "../../../../src/core/ids.ts";
+import { idPolicyOf } from "../../../../src/core/attempts/id-policy.ts";
+import { parseNodeId } from "../../../../src/core/ids.ts";
 import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
-import type { WriteIdLookup } from "../../../../src/ports/operations.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
-import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
+import { TwoSites } from "../../../support/virtual/two-sites.ts";
+import { LATENCY_MS } from "../../../support/virtual/virtual-cluster.ts";
 import { at } from "../transactions/support.ts";
 import { MODES, open } from "./attempts-cluster.ts";
+import { canonicalId, lookUp, PROMPT, verbatimId } from "./derived-ids.ts";
 
-const verbatimId = parseWriteId(`${DERIVED_ID_PREFIX}1`);
-const canonicalId = parseWriteId(`${CANONICAL_ID_PREFIX}1`);
+/** The attempt prefers the verbatim id, as on a node whose clock or configuration is behind. */
+const SWAPPED = { verbatimId: canonicalId, canonicalId: verbatimId };
 
-function lookUp(
-  node: VirtualNode,
-  key: string,
-  more: Partial<WriteIdLookup> = {},
-): Promise<WriteId | undefined> {
-  const write = { ...at(key), attempt: 1, timeoutMs: undefined };
-  return node.operations.requiredWriteId({
-    ...write,
-    verbatimId,
-    canonicalId,
-    releases: [],
-    ...more,
-  });
-}
+test.each(MODES)(
+  "in a %s bucket, a repeat takes the id of an attempt that has not reached the replicas",
+  async (mode) => {
+    const { cluster, key, n1, n2 } = await open(mode);
+    expect(await cluster.run(lookUp(n1, key, SWAPPED))).toBe(verbatimId);
+    for (const node of [n1, n2]) expect(await cluster.run(lookUp(node, key))).toBe(verbatimId);
+  },
+);
+
+test.each(MODES)("in a %s bucket, concurrent attempts never get different ids", async (mode) => {
+  const { cluster, n1, n2 } = await open(mode);
+  const outcomes = new Set<string>();
+  for (let lead = 0; lead < 12; lead++) {
+    const key = `k${lead}`;
+    const first = lookUp(n1, key, SWAPPED).catch(() => undefined);
+    await cluster.time.advance(lead * LATENCY_MS);
+    const both = await cluster.run(Promise.all([first, lookUp(n2, key).catch(() => undefined)]));
+    expect(new Set(both.filter(Boolean)).size).toBeLessThanOrEqual(1);
+    outcomes.add(both.includes(undefined) ? "conflict" : "agreement");
+  }
+  expect(outcomes.size).toBe(2);
+});
+
+test("a mirror between finalised sites needs no check", async () => {
+  const sites = await TwoSites.open({ nodes: 1 });
+  await sites.mirror();
+  for (const site of [sites.a, sites.b]) {
+    const { clusterConfig, clock } = site.node(1);
+    const circumstances = { buckets: [at("k").bucket], releases: [], ...PROMPT };
+    expect(idPolicyOf(clusterConfig, circumstances, clock.wallMs())).toEqual({
+      preferred: "canonicalId",
+      mustCheck: false,
+    });
+  }
+});
 
 test.each(MODES)(
   "in a %s bucket, a verbatim id is needed only if it was used, and looking it up writes nothing",
@@ -39,8 +57,8 @@ test.each(MODES)(
     const { cluster, key, n1, n2 } = t;
     const required = () => cluster.run(lookUp(n1, key));
     await cluster.run(n2.put(key, "before"));
-    expect(await cluster.run(lookUp(n2, key))).toBeUndefined();
-    expect([await required(), await t.values()]).toEqual([undefined, ["before"]]);
+    expect(await cluster.run(lookUp(n2, key))).toBe(canonicalId);
+    expect([await required(), await t.values()]).toEqual([canonicalId, ["before"]]);
     await cluster.run(n2.put(key, "old", { writeId: verbatimId }));
     await t.overwrite(n2);
     expect([await required(), await t.values()]).toEqual([verbatimId, ["later 40"]]);
@@ -61,12 +79,12 @@ test.each(MODES)(
     await cluster.untilInSync();
     await cluster.time.advance(3_000);
     await t.isolate(n2);
-    expect(await cluster.run(lookUp(n1, key))).toBeUndefined();
+    expect(await cluster.run(lookUp(n1, key))).toBe(canonicalId);
     const retry = (more = {}) => lookUp(n1, key, { attempt: 2, ...more });
     expect((await cluster.errorOf(retry())).outcome).toBe("unknown");
     // Only a strong bucket has If-Match, with which a write needs no history.
     const conditional = retry({ condition: { ifMatch: [etagOf(version)] } }).catch(() => "failed");
-    expect(await cluster.run(conditional)).toBe(mode === "strong" ? undefined : "failed");
+    expect(await cluster.run(conditional)).toBe(mode === "strong" ? canonicalId : "failed");
     await cluster.run(n1.put(key, "new", { writeId: canonicalId }));
     expect(await cluster.run(retry())).toBe(canonicalId);
   },
@@ -99,22 +117,11 @@ test.each(["lww", "siblings"] as const)(
   },
 );
 
-test("a cluster that was never finalised keeps verbatim ids unless it is new", async () => {
-  const cluster = VirtualCluster.stopped();
-  const [n1, n2] = [cluster.node(1), cluster.node(2)];
-  n1.handshakeOverrides = { release: "0.9.0" };
-  await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-  await cluster.untilConnected();
-  await cluster.untilInSync();
-  expect(n2.clusterConfig.finalisation).toBeUndefined();
-  const beside = (release: string | undefined, since: number | undefined) =>
-    cluster.run(
-      lookUp(n2, "k", { releases: [{ id: n1.id, release, since, identity: undefined }] }),
-    );
-  expect(await beside("0.9.0", 0)).toBe(verbatimId);
-  expect(await beside(FORMAT_RELEASE, 1)).toBe(verbatimId);
-  expect(await beside(FORMAT_RELEASE, 0)).toBeUndefined();
-  expect(await beside(undefined, undefined)).toBeUndefined();
+test("a new cluster has canonical ids even before its finalisation", () => {
+  const releases = [
+    { id: parseNodeId("n1"), release: FORMAT_RELEASE, since: 0, identity: undefined },
+  ];
+  expect(idPolicyOf({}, { buckets: [], releases, ...PROMPT }, 0).preferred).toBe("canonicalId");
 });
 
 test("a new cluster is not finalised as an upgrade, so it looks no ids up", async () => {

@@ -134,7 +134,7 @@ export function startApi(overrides: {
         batch: () => Promise.reject(new Error("batch is not stubbed")),
         transact: () => Promise.reject(new Error("transact is not stubbed")),
         readAtomically: () => Promise.reject(new Error("readAtomically is not stubbed")),
-        requiredWriteId: async () => undefined,
+        agreeOnWriteId: async ({ canonicalId }) => ({ writeId: canonicalId, isStored: false }),
         checkNotDelayed: async () => {},
         caughtUp: () => undefined,
         locate: () => {

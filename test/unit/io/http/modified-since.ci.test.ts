@@ -9,7 +9,7 @@ async function open(mode: "lww" | "siblings" | "strong", kind = "put") {
   const node = cluster.node(1);
   const read = () => cluster.run(node.get("k"));
   const write = (): Promise<unknown> =>
-    cluster.run(kind === "put" ? node.put("k", "v") : node.increment("k", 1));
+    cluster.run(kind === "put" ? node.put("k", "v") : node.increment("k"));
   const start = async (watch?: Operations["watch"]) => {
     const api = await startApi({ operations: { read, ...(watch && { watch }) } });
     onTestFinished(() => api.drain());

@@ -1,10 +1,14 @@
 import { Socket } from "node:net";
 import { expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../../../src/core/encoding/bytes.ts";
-import { parseBucketName, type WriteId } from "../../../../../src/core/ids.ts";
+import { parseBucketName } from "../../../../../src/core/ids.ts";
 import type { ClusterConfig } from "../../../../../src/core/layout/cluster-config.ts";
 import type { Mirror } from "../../../../../src/core/mirror/mirror.ts";
-import type { WriteIdLookup, WriteRequest } from "../../../../../src/ports/operations.ts";
+import type {
+  AgreedWriteId,
+  WriteIdLookup,
+  WriteRequest,
+} from "../../../../../src/ports/operations.ts";
 import { conditionOf } from "../../../../../src/node/http/request/conditions.ts";
 import { IdempotencyKey } from "../../../../../src/node/http/request/idempotency-key.ts";
 import { parseQuery } from "../../../../../src/node/http/request/parameters.ts";
@@ -29,16 +33,25 @@ function received({
   url = "/v1/kv/b/k?ttl=5&lease",
   more = {},
   clusterConfig = finalisedAt("0.10.0"),
-  requiredWriteId = async ({ verbatimId }: WriteIdLookup): Promise<WriteId | undefined> =>
-    verbatimId,
+  delayMs = 0,
+  agreeOnWriteId = async ({ verbatimId }: WriteIdLookup): Promise<AgreedWriteId> => ({
+    writeId: verbatimId,
+    isStored: false,
+  }),
 } = {}) {
   const sent = Object.entries<string>({ "Idempotency-Key": key, ...more });
   const headers = Object.fromEntries(sent.map(([name, value]) => [name.toLowerCase(), value]));
   const head = { method: "PUT", url, headers, rawHeaders: sent.flat(), httpVersion: "1.1" };
   const request = { ...head, socket: new Socket() };
   const upgrade = { releases: [], finalAtMs: undefined };
-  const modules = { operations: { requiredWriteId }, view: { clusterConfig, upgrade } };
-  return { request, idempotencyKey: IdempotencyKey.of({ request, user }, modules) };
+  const modules = { operations: { agreeOnWriteId }, view: { clusterConfig, upgrade } };
+  return {
+    request,
+    idempotencyKey: IdempotencyKey.of(
+      { request, user, sentAfter: 0, receivedAt: delayMs },
+      modules,
+    ),
+  };
 }
 
 async function idOf(change: Parameters<typeof received>[0] & { body?: string } = {}) {
@@ -75,7 +88,9 @@ test("derived ids never change, because a retry may reach another release", asyn
 test("the verbatim id is considered only while a write from before finalisation may be repeated", async () => {
   const idAfter = (minutes: number) =>
     idOf({ clusterConfig: finalisedAt("0.10.0", Date.now() - minutes * 60_000) });
-  expect([await idAfter(10), await idAfter(16)]).toEqual([VERBATIM_ID, await idOf()]);
+  expect([await idAfter(19), await idAfter(21)]).toEqual([VERBATIM_ID, await idOf()]);
+  // A frozen node may have held the attempt since then.
+  expect(await idOf({ delayMs: 3 * 60_000 })).toBe(VERBATIM_ID);
 });
 
 test("the verbatim id is considered after the bucket's promotion, and before the first finalisation", async () => {
@@ -85,16 +100,17 @@ test("the verbatim id is considered after the bucket's promotion, and before the
     return idOf({ clusterConfig: { ...finalisedAt("0.10.0"), mirrors } });
   };
   expect(await idAfter(10)).toBe(VERBATIM_ID);
-  expect([await idAfter(16), await idAfter(10, "other")]).toEqual([await idOf(), await idOf()]);
+  expect([await idAfter(21), await idAfter(10, "other")]).toEqual([await idOf(), await idOf()]);
   expect(await idOf({ clusterConfig: INITIAL_CONFIG })).toBe(VERBATIM_ID);
 });
 
 test("a transaction with a key that cannot tell fails, unless another key knows an id", async () => {
   const { idempotencyKey } = received({
     clusterConfig: finalisedAt("0.10.0", Date.now()),
-    requiredWriteId: async ({ key, verbatimId }) => {
+    agreeOnWriteId: async ({ key, canonicalId, verbatimId }) => {
       if (utf8Text(key) === "busy") throw new Error("cannot tell");
-      return utf8Text(key) === "knows" ? verbatimId : undefined;
+      const isStored = utf8Text(key) === "knows";
+      return { writeId: isStored ? verbatimId : canonicalId, isStored };
     },
   });
   const idWith = async (other: string) => {
@@ -104,6 +120,19 @@ test("a transaction with a key that cannot tell fails, unless another key knows 
   };
   expect(await idWith("knows")).toBe(VERBATIM_ID);
   await expect(idWith("new")).rejects.toThrow("cannot tell");
+});
+
+test("the same key decides a transaction's id in any order of its operations", async () => {
+  const { idempotencyKey } = received({
+    clusterConfig: finalisedAt("0.10.0", Date.now()),
+    agreeOnWriteId: async ({ key, canonicalId, verbatimId }) => ({
+      writeId: utf8Text(key) === "a" ? verbatimId : canonicalId,
+      isStored: false,
+    }),
+  });
+  const operations = parseOperations(["b", "a"].map((key) => ({ op: "delete", key })));
+  const request = { attempt: 1, timeoutMs: undefined };
+  expect(await idempotencyKey?.idOfTransaction(operations, utf8("v"), request)).toBe(VERBATIM_ID);
 });
 
 test("transactions that differ in any field are different writes", async () => {
