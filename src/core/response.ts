@@ -96,6 +96,8 @@ export type ReplicaResponse<T> =
 
 export type Failure = Exclude<ReplicaResponse<never>, { readonly kind: "ok" }>;
 
+export const APPLIED: ReplicaResponse<"applied"> = { kind: "ok", value: "applied" };
+
 /** Called exactly once with the response, synchronously or later. */
 export type OnResponse<T> = (response: ReplicaResponse<T>) => void;
 
@@ -111,28 +113,40 @@ export function responseAt<T>(response: GroupResponse<T>, at: number): ReplicaRe
   return response.kind === "ok" ? (response.value[at] ?? MISSING) : response;
 }
 
+/** Called exactly once for each key of a request, with the key's index. An {@link OnResponse} serves for one key. */
+export type OnResponseAt<T> = (response: ReplicaResponse<T>, at: number) => void;
+
 /**
- * Makes a single-key request for each item, and responds when all have responded. If all fail for the same reason, that
- * is a failure of the whole request, so that the coordinator falls back to another replica.
+ * Collects a response for each item, and responds when it has all. If all fail for the same reason, that is a failure
+ * of the whole request, so that the coordinator falls back to another replica.
  *
  * @param items at least one
  */
+export function collect<T>(
+  items: readonly unknown[],
+  onResponse: OnGroupResponse<T>,
+): OnResponseAt<T> {
+  const responses = items.map((): ReplicaResponse<T> => MISSING);
+  let left = items.length;
+  return (response, at) => {
+    responses[at] = response;
+    left -= 1;
+    if (left > 0) return;
+    const isCommon = response.kind !== "ok" && allFailLike(response, responses);
+    onResponse(isCommon ? response : { kind: "ok", value: responses });
+  };
+}
+
+function allFailLike({ reason }: Failure, responses: readonly ReplicaResponse<unknown>[]): boolean {
+  return responses.every((other) => other.kind !== "ok" && other.reason === reason);
+}
+
+/** Makes a single-key request for each item, and responds as {@link collect} does. */
 export function gather<I, T>(
   items: readonly I[],
   request: (item: I, onResponse: OnResponse<T>) => void,
   onResponse: OnGroupResponse<T>,
 ): void {
-  const responses = items.map((): ReplicaResponse<T> => MISSING);
-  let left = items.length;
-  items.forEach((item, at) =>
-    request(item, (response) => {
-      responses[at] = response;
-      left -= 1;
-      if (left > 0) return;
-      const isCommon =
-        response.kind !== "ok" &&
-        responses.every((other) => other.kind !== "ok" && other.reason === response.reason);
-      onResponse(isCommon ? response : { kind: "ok", value: responses });
-    }),
-  );
+  const onEach = collect(items, onResponse);
+  items.forEach((item, at) => request(item, (response) => onEach(response, at)));
 }

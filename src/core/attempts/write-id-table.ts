@@ -1,5 +1,5 @@
 import { hexWordAt, u32At, type ByteReader, type ByteWriter } from "../encoding/codec.ts";
-import type { HlcTimestamp } from "../hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { RecordKey } from "../record-key.ts";
 import type { WriteIdHash } from "../version/write-identity.ts";
 
@@ -42,6 +42,8 @@ const HAS_COUNTER = 2;
 /** The counter's sign, which a varint lacks. */
 const IS_NEGATIVE = 4;
 
+/** The number of no entry. */
+const NONE = -1;
 const NO_ENTRIES: readonly TableEntry[] = [];
 
 /**
@@ -58,7 +60,7 @@ export class WriteIdTable {
   readonly #limits: { readonly entriesMax: number; readonly ageMsMax: number };
   #words = new Uint32Array(0);
   #doubles = new Float64Array(0);
-  /** The number of each hash bucket's newest entry, or -1. Its length is the ring's capacity. */
+  /** The number of each hash bucket's newest entry, or `NONE`. Its length is the ring's capacity. */
   #heads = new Float64Array(0);
   #first: number;
   #end: number;
@@ -108,19 +110,21 @@ export class WriteIdTable {
   }
 
   /** The entries of the write id, newest first. */
-  find({ high, low }: KeyedId): readonly TableEntry[] {
+  find(id: KeyedId): readonly TableEntry[] {
     let found = NO_ENTRIES;
-    let number = this.#heads[low & (this.#heads.length - 1)] ?? -1;
-    while (number >= this.#first) {
-      // An id's halves may be negative, but `#words` stores them unsigned.
-      const isMatch =
-        this.#word(number, LOW) === low >>> 0 && this.#word(number, HIGH) === high >>> 0;
-      if (isMatch) found = [...found, this.#entry(number)];
-      const link = this.#word(number, LINK);
-      if (link === 0) break;
-      number -= link;
-    }
+    for (let number = this.#newestOf(id); number !== NONE; number = this.#olderOf(id, number))
+      found = found === NO_ENTRIES ? [this.#entry(number)] : [...found, this.#entry(number)];
     return found;
+  }
+
+  /** The highest timestamp of the write id's entries that do not have this tag; `NO_TIMESTAMP` if there are none. */
+  highestWithout(id: KeyedId, tag: number): HlcTimestamp {
+    let highest: number = NO_TIMESTAMP;
+    for (let number = this.#newestOf(id); number !== NONE; number = this.#olderOf(id, number)) {
+      if (this.#word(number, TAG) !== tag)
+        highest = Math.max(highest, this.#double(number, TIMESTAMP));
+    }
+    return highest as HlcTimestamp;
   }
 
   /**
@@ -152,6 +156,29 @@ export class WriteIdTable {
     }
   }
 
+  #newestOf(id: KeyedId): number {
+    return this.#matchFrom(id, this.#heads[id.low & (this.#heads.length - 1)] ?? NONE);
+  }
+
+  #olderOf(id: KeyedId, number: number): number {
+    return this.#matchFrom(id, this.#linkedFrom(number));
+  }
+
+  /** The number of the id's first entry in the chain that begins with `start`, or `NONE`. */
+  #matchFrom({ high, low }: KeyedId, start: number): number {
+    for (let number = start; number >= this.#first; number = this.#linkedFrom(number)) {
+      // An id's halves may be negative, but `#words` stores them unsigned.
+      if (this.#word(number, LOW) === low >>> 0 && this.#word(number, HIGH) === high >>> 0)
+        return number;
+    }
+    return NONE;
+  }
+
+  #linkedFrom(number: number): number {
+    const link = this.#word(number, LINK);
+    return link === 0 ? NONE : number - link;
+  }
+
   /** Drops the entries that are too old, and the oldest one if the table is full. */
   #evict(now: number): void {
     const { ageMsMax, entriesMax } = this.#limits;
@@ -178,7 +205,7 @@ export class WriteIdTable {
     const oldCapacity = this.#heads.length;
     this.#words = new Uint32Array(capacity * WORDS_PER_ENTRY);
     this.#doubles = new Float64Array(capacity * DOUBLES_PER_ENTRY);
-    this.#heads = new Float64Array(capacity).fill(-1);
+    this.#heads = new Float64Array(capacity).fill(NONE);
     for (let number = this.#first; number < this.#end; number++) {
       const from = number & (oldCapacity - 1);
       const to = this.#slotOf(number);
@@ -194,7 +221,7 @@ export class WriteIdTable {
 
   #link(number: number): void {
     const bucket = this.#word(number, LOW) & (this.#heads.length - 1);
-    const previous = this.#heads[bucket] ?? -1;
+    const previous = this.#heads[bucket] ?? NONE;
     this.#words[this.#slotOf(number) * WORDS_PER_ENTRY + LINK] =
       previous < this.#first ? 0 : number - previous;
     this.#heads[bucket] = number;

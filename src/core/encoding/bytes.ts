@@ -80,6 +80,20 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && Buffer.compare(a, b) === 0;
 }
 
+/** Whether `a` from `aAt` and `b` from `bAt` have the same `length` bytes. It makes no views. */
+export function equalParts(
+  a: Uint8Array,
+  aAt: number,
+  b: Uint8Array,
+  bAt: number,
+  length: number,
+): boolean {
+  if (length > LOOP_BYTES_MAX)
+    return view(a).compare(b, bAt, bAt + length, aAt, aAt + length) === 0;
+  for (let at = 0; at < length; at++) if (a[aAt + at] !== b[bAt + at]) return false;
+  return true;
+}
+
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   return Buffer.concat(parts);
 }

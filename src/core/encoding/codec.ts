@@ -174,6 +174,11 @@ export function u32At(bytes: Uint8Array, at: number): number {
   return (high | ((bytes[at + 2] ?? 0) << 8) | (bytes[at + 3] ?? 0)) >>> 0;
 }
 
+/** Like {@link u32At}, for eight bytes. It does not check that they are a safe integer. */
+export function u64At(bytes: Uint8Array, at: number): number {
+  return u32At(bytes, at) * 2 ** 32 + u32At(bytes, at + 4);
+}
+
 /** Reads what {@link ByteWriter} wrote. Byte fields are views of the input, not copies. */
 export class ByteReader {
   readonly #buffer: Buffer;
@@ -201,8 +206,7 @@ export class ByteReader {
   }
 
   u64(): number {
-    const at = this.#advance(8);
-    const value = u32At(this.#buffer, at) * 2 ** 32 + u32At(this.#buffer, at + 4);
+    const value = u64At(this.#buffer, this.#advance(8));
     if (!Number.isSafeInteger(value)) throw new DecodeError("a number exceeds 2^53");
     return value;
   }
@@ -264,6 +268,11 @@ export class ByteReader {
   /** Offset of the next field. */
   get at(): number {
     return this.#at;
+  }
+
+  /** The next byte, which stays unread; undefined at the end. */
+  peek(): number | undefined {
+    return this.ended ? undefined : this.#buffer[this.#at];
   }
 
   /** Nothing is left to read. */

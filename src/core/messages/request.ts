@@ -176,6 +176,13 @@ interface ResponseCodec<Q, R> {
   readonly decode: (payload: Uint8Array, request: Q) => ReplicaResponse<R>;
 }
 
+/** Like a `ResponseCodec`, for one key. It serves both a request for one (`forOne`) and a group (`forEachOf`). */
+interface KeyCodec<Item, R> {
+  readonly encode: ResponseCodec<Item, R>["encode"];
+  /** @throws DecodeError */
+  readonly decode: (reader: ByteReader, item: Item) => ReplicaResponse<R>;
+}
+
 /**
  * What a request may have to queue behind on a healthy peer, so that the failure detector does not blame the peer for
  * the wait. `key`: earlier requests for the same key. `disk`: other large values that are being stored.
@@ -194,9 +201,9 @@ const APPLIED = { encode: encodeWriteResponse, decode: decodeWriteResponse };
 const REPORT = { encode: encodeReportResponse, decode: decodeReportResponse };
 const DIGEST = { encode: encodeDigestResponse, decode: decodeDigestResponse };
 const TIMESTAMP = { encode: encodeTimestampQueryResponse, decode: decodeTimestampQueryResponse };
-const VOTE: ResponseCodec<Keyed, Vote> = {
+const VOTE: KeyCodec<Keyed, Vote> = {
   encode: encodeVoteResponse,
-  decode: (payload, { key }) => decodeVoteResponse(payload, key),
+  decode: (reader, { key }) => decodeVoteResponse(reader, key),
 };
 /**
  * Unlike other responses, a heartbeat's has no leading status byte, so it cannot express a refusal. One that is sent
@@ -229,10 +236,10 @@ const REQUESTS = {
     tag: 0x03,
     encode: (writer, { key }) => encodeKey(writer, key),
     decode: (reader) => finished(reader, { kind: "read", key: decodeKey(reader) }),
-    response: {
+    response: forOne({
       encode: encodeReadResponse,
-      decode: (payload, { key }) => decodeReadResponse(payload, key),
-    },
+      decode: (reader, { key }) => decodeReadResponse(reader, key),
+    }),
     buckets: bucketOfKey,
     isQuery: true,
   }),
@@ -241,7 +248,7 @@ const REQUESTS = {
     tag: 0x0f,
     encode: (writer, { key }) => encodeKey(writer, key),
     decode: (reader) => finished(reader, { kind: "digest", key: decodeKey(reader) }),
-    response: DIGEST,
+    response: forOne(DIGEST),
     buckets: bucketOfKey,
     isQuery: true,
   }),
@@ -261,7 +268,7 @@ const REQUESTS = {
       const { key, idHash, attempt } = decodeQuery(reader, variant === "withAttempt");
       return finished(reader, { kind: "timestamp", key, idHash, attempt });
     },
-    response: TIMESTAMP,
+    response: forOne(TIMESTAMP),
     buckets: bucketOfKey,
     isQuery: true,
   }),
@@ -277,7 +284,7 @@ const REQUESTS = {
       const key = decodeKey(reader);
       return { kind: "write", key, record: receivedRecord(key, reader.rest()), durability };
     },
-    response: APPLIED,
+    response: forOne(APPLIED),
     buckets: bucketOfKey,
     waitsFor: diskIfLarge,
   }),
@@ -289,7 +296,7 @@ const REQUESTS = {
       const key = decodeKey(reader);
       return { kind: "repair", key, record: receivedRecord(key, reader.rest()) };
     },
-    response: APPLIED,
+    response: forOne(APPLIED),
     buckets: bucketOfKey,
     waitsFor: diskIfLarge,
   }),
@@ -299,7 +306,7 @@ const REQUESTS = {
     variantOf: ({ purpose }) => purpose,
     encode: encodePromise,
     decode: decodePromise,
-    response: VOTE,
+    response: forOne(VOTE),
     buckets: bucketOfKey,
   }),
   accept: rowWithVariants<Request<"accept", AcceptRequest>, Vote, WritePurpose>({
@@ -307,7 +314,7 @@ const REQUESTS = {
     variantOf: ({ purpose }) => purpose,
     encode: encodeKeyedRecord,
     decode: decodeAccept,
-    response: VOTE,
+    response: forOne(VOTE),
     buckets: bucketOfKey,
     waitsFor: diskIfLarge,
   }),
@@ -316,10 +323,10 @@ const REQUESTS = {
     tag: 0x18,
     encode: (writer, { forward }) => encodeForward(writer, forward),
     decode: (reader) => ({ kind: "forward", forward: decodeForward(reader) }),
-    response: {
+    response: forOne({
       encode: encodeSequencerResponse,
-      decode: (payload, { forward }) => decodeSequencerResponse(payload, forward.key),
-    },
+      decode: (reader, { forward }) => decodeSequencerResponse(reader, forward.key),
+    }),
     buckets: ({ forward }) => bucketOfKey(forward),
     waitsFor: () => "key",
   }),
@@ -328,7 +335,7 @@ const REQUESTS = {
     tag: 0x3c,
     encode: (writer, { turn }) => encodeTurnRequest(writer, turn),
     decode: (reader) => ({ kind: "turn", turn: decodeTurnRequest(reader) }),
-    response: APPLIED,
+    response: forOne(APPLIED),
     buckets: ({ turn }) => bucketOfKey(turn),
     isLongPoll: true,
   }),
@@ -419,7 +426,7 @@ const REQUESTS = {
     }),
     response: forEachOf(({ requests }) => requests, {
       encode: encodeSequencerResponse,
-      decode: (payload, { key }: Keyed) => decodeSequencerResponse(payload, key),
+      decode: (reader, { key }: Keyed) => decodeSequencerResponse(reader, key),
     }),
     buckets: ({ requests }) => bucketsOfKeys(requests),
     waitsFor: () => "key",
@@ -522,7 +529,7 @@ const REQUESTS = {
     tag: 0x28,
     encode: (writer, { missed }) => encodeMissed(writer, missed),
     decode: (reader) => ({ kind: "missed", missed: decodeMissed(reader) }),
-    response: APPLIED,
+    response: forOne(APPLIED),
     buckets: "none",
   }),
   /** Pushes the sender's status report, which the member cannot request because it never dials such a node. */
@@ -530,7 +537,7 @@ const REQUESTS = {
     tag: 0x2d,
     encode: (writer, { message }) => encodePeerReport(writer, message),
     decode: (reader) => ({ kind: "peer-report", message: decodePeerReport(reader) }),
-    response: APPLIED,
+    response: forOne(APPLIED),
     buckets: "none",
   }),
 
@@ -739,10 +746,14 @@ function specFrom<Q, R>(
   };
 }
 
+function forOne<Q, R>({ encode, decode }: KeyCodec<Q, R>): ResponseCodec<Q, R> {
+  return { encode, decode: (payload, request) => decode(new ByteReader(payload), request) };
+}
+
 /** The codec of a response that has one entry for each item of the request. */
 function forEachOf<Q, Item, R>(
   itemsOf: (request: Q) => readonly Item[],
-  { encode, decode }: ResponseCodec<Item, R>,
+  { encode, decode }: KeyCodec<Item, R>,
 ): ResponseCodec<Q, Each<R>> {
   return {
     encode: (writer, response) => encodeGroupResponse(writer, response, encode),

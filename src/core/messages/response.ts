@@ -1,4 +1,5 @@
 import {
+  APPLIED,
   UNKNOWN_REASONS,
   REFUSALS,
   type ReplicaResponse,
@@ -51,7 +52,8 @@ import { encodeSized } from "./key-group.ts";
 //     scan, list, log   OK | the page, which the request's own file encodes
 //     report            OK | opaque bytes
 //
-// A `record` and `seen` have no length: they extend to the end of the payload.
+// A `record` and `seen` have no length: they extend to the end of the response. The decoders for one key take a reader,
+// which may cover only that key's part of a group.
 
 /** A replica's record of a key, and its clock for checking expiry. */
 export interface ReadResponse {
@@ -195,10 +197,9 @@ export function encodeFailure(writer: ByteWriter, response: Failure): void {
 
 /** @throws DecodeError; the request's outcome then counts as unknown */
 export function decodeReadResponse(
-  payload: Uint8Array,
+  reader: ByteReader,
   key: RecordKey,
 ): ReplicaResponse<ReadResponse> {
-  const reader = new ByteReader(payload);
   const status = reader.u8();
   if (status !== RESPONSE_OK && status !== RESPONSE_ABSENT) return decodeFailure(reader, status);
   const clock = reader.u64() as HlcTimestamp;
@@ -207,8 +208,7 @@ export function decodeReadResponse(
 }
 
 /** @throws DecodeError */
-export function decodeDigestResponse(payload: Uint8Array): ReplicaResponse<DigestResponse> {
-  const reader = new ByteReader(payload);
+export function decodeDigestResponse(reader: ByteReader): ReplicaResponse<DigestResponse> {
   const status = reader.u8();
   if (status !== RESPONSE_OK) return decodeFailure(reader, status);
   const clock = reader.u64() as HlcTimestamp;
@@ -217,10 +217,9 @@ export function decodeDigestResponse(payload: Uint8Array): ReplicaResponse<Diges
 
 /** @throws DecodeError */
 export function decodeTimestampQueryResponse(
-  payload: Uint8Array,
+  reader: ByteReader,
 ): ReplicaResponse<TimestampQueryResponse> {
-  const reader = new ByteReader(payload);
-  const report = payload[0] === RESPONSE_WITH_REPORT ? decodeAttemptReport(reader) : undefined;
+  const report = reader.peek() === RESPONSE_WITH_REPORT ? decodeAttemptReport(reader) : undefined;
   const status = reader.u8();
   if (status !== RESPONSE_OK && status !== RESPONSE_ABSENT) return decodeFailure(reader, status);
   const newest = reader.u64() as HlcTimestamp;
@@ -249,10 +248,10 @@ export function encodeSequencerResponse(
 
 /** @throws DecodeError */
 export function decodeSequencerResponse(
-  payload: Uint8Array,
+  reader: ByteReader,
   key: RecordKey,
 ): ReplicaResponse<SequencerResponse> {
-  return decodeSequencerResult(new ByteReader(payload), key, decodeFailure);
+  return decodeSequencerResult(reader, key, decodeFailure);
 }
 
 /** Adds the failures to `encodeConfigResponse`, which encodes only a successful response. */
@@ -270,16 +269,15 @@ export function decodeConfigReply(payload: Uint8Array): ReplicaResponse<ConfigRe
 }
 
 /** @throws DecodeError */
-export function decodeWriteResponse(payload: Uint8Array): ReplicaResponse<"applied"> {
-  const reader = new ByteReader(payload);
+export function decodeWriteResponse(reader: ByteReader): ReplicaResponse<"applied"> {
   const status = reader.u8();
-  if (status === RESPONSE_OK) return finished(reader, ok("applied"));
+  if (status === RESPONSE_OK) return finished(reader, APPLIED);
   return decodeFailure(reader, status);
 }
 
 /** @throws DecodeError */
-export function decodeVoteResponse(payload: Uint8Array, key: RecordKey): ReplicaResponse<Vote> {
-  return decodeVote(payload, key, decodeFailure);
+export function decodeVoteResponse(reader: ByteReader, key: RecordKey): ReplicaResponse<Vote> {
+  return decodeVote(reader, key, decodeFailure);
 }
 
 /** @throws DecodeError */
@@ -335,12 +333,12 @@ export function encodeGroupResponse<T>(
 export function decodeGroupResponse<I, T>(
   payload: Uint8Array,
   items: readonly I[],
-  decode: (payload: Uint8Array, item: I) => ReplicaResponse<T>,
+  decode: (reader: ByteReader, item: I) => ReplicaResponse<T>,
 ): GroupResponse<T> {
   const reader = new ByteReader(payload);
   const status = reader.u8();
   if (status !== RESPONSE_OK) return decodeFailure(reader, status);
-  const value = items.map((item) => decode(reader.bytes(reader.u32()), item));
+  const value = items.map((item) => decode(reader.part(reader.u32()), item));
   reader.finish();
   return { kind: "ok", value };
 }
@@ -359,12 +357,12 @@ export function encodeRecordOrDigest(
 
 /** @throws DecodeError */
 export function decodeRecordOrDigest(
-  payload: Uint8Array,
+  reader: ByteReader,
   key: RecordKey,
 ): ReplicaResponse<ReadResponse | DigestResponse> {
-  return payload[0] === DIGEST_INSTEAD
-    ? decodeDigestResponse(payload.subarray(1))
-    : decodeReadResponse(payload, key);
+  if (reader.peek() !== DIGEST_INSTEAD) return decodeReadResponse(reader, key);
+  reader.skip(1);
+  return decodeDigestResponse(reader);
 }
 
 function ok<const T>(value: T): ReplicaResponse<T> {

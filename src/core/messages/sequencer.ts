@@ -5,6 +5,7 @@ import {
   CONTEXT_ENTRY_BYTES,
   decodeContext,
   encodeContext,
+  NOTHING_SEEN,
   type CausalContext,
 } from "../causal/causal-context.ts";
 import { CHECKSUM_BYTES, hasValidChecksum, writeChecksum } from "../encoding/checksum.ts";
@@ -360,9 +361,10 @@ function actionOf(condition: Condition): SequencerAction {
 
 function writeContext(writer: ByteWriter, context: CausalContext): void {
   writer.u16(context.size);
-  writer.bytes(encodeContext(context));
+  if (context.size > 0) writer.bytes(encodeContext(context));
 }
 
 function readContext(reader: ByteReader): CausalContext {
-  return decodeContext(reader.bytes(reader.u16() * CONTEXT_ENTRY_BYTES));
+  const size = reader.u16();
+  return size === 0 ? NOTHING_SEEN : decodeContext(reader.bytes(size * CONTEXT_ENTRY_BYTES));
 }

@@ -68,6 +68,12 @@ export type Vote =
   /** The proposal is preempted: the replica has promised this higher ballot to another one. */
   | { readonly kind: "outbid"; readonly promised: Ballot };
 
+/** The usual response to an accept. It is the same for every key, so one object serves for all. */
+export const GRANTED: ReplicaResponse<Vote> = {
+  kind: "ok",
+  value: { kind: "granted", record: undefined, leaseLeftMs: undefined, history: undefined },
+};
+
 // The first byte of a response. 1 and 2 are the failures that all responses share (`response.ts`). Each kind of
 // response numbers the rest by itself, so values not listed here are free, but earlier releases reject them.
 const VOTE_GRANTED = 3;
@@ -157,13 +163,13 @@ function encodePastWrite(writer: ByteWriter, write: PastWrite | undefined): void
 
 /** @throws DecodeError; the request's outcome then counts as unknown */
 export function decodeVote(
-  payload: Uint8Array,
+  reader: ByteReader,
   key: RecordKey,
   decodeFailure: (reader: ByteReader, kind: number) => Failure,
 ): ReplicaResponse<Vote> {
-  const reader = new ByteReader(payload);
-  const history = payload[0] === VOTE_WITH_HISTORY ? decodeHistory(reader) : undefined;
+  const history = reader.peek() === VOTE_WITH_HISTORY ? decodeHistory(reader) : undefined;
   const kind = reader.u8();
+  if (kind === VOTE_GRANTED && history === undefined && reader.ended) return GRANTED;
   if (kind === VOTE_GRANTED || kind === VOTE_GRANTED_WITH_LEASE) {
     const leaseLeftMs = kind === VOTE_GRANTED ? undefined : reader.u64();
     const record = lastRegister(reader, key);

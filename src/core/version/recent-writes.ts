@@ -1,6 +1,6 @@
 import { assert } from "../assert.ts";
-import { allocateBytes, EMPTY_BYTES, equalBytes, hex } from "../encoding/bytes.ts";
-import { ByteReader, ByteWriter, hexWordAt, u32At } from "../encoding/codec.ts";
+import { allocateBytes, EMPTY_BYTES, equalBytes, equalParts, hex } from "../encoding/bytes.ts";
+import { ByteWriter, hexWordAt, u32At, u64At } from "../encoding/codec.ts";
 import { NO_TIMESTAMP, TIMESTAMPS_PER_MS, type HlcTimestamp } from "../hlc.ts";
 import type { WriteIdentity, WriteIdHash } from "./write-identity.ts";
 
@@ -16,7 +16,7 @@ import type { WriteIdentity, WriteIdHash } from "./write-identity.ts";
  * rules keep the list usable as proof:
  *
  * - The oldest entries leave first. So the list is complete above {@link completeAbove}, and a replica can compute
- *   which entries a commit evicts ({@link evictionsOf}). It moves those into its write history, on disk, atomically
+ *   which entries a commit evicts ({@link firstEvicted}). It moves those into its write history, on disk, atomically
  *   with the record.
  * - In `lww` and `siblings` records, what is kept depends only on the set of writes: the newest RECENT_MAX of those
  *   within RECENT_MS of the newest. Merging thus stays commutative, associative and idempotent, and replicas converge
@@ -26,6 +26,13 @@ import type { WriteIdentity, WriteIdHash } from "./write-identity.ts";
  * docs/design/017-write-ids.md has the whole protocol.
  */
 export type RecentWrites = Uint8Array;
+
+/** Recent writes where they are, such as within a record. A view of them costs more than most work on them. */
+export interface RecentRange {
+  readonly bytes: Uint8Array;
+  readonly recentStart: number;
+  readonly recentEnd: number;
+}
 
 /** An entry among a record's recent writes. */
 export interface KnownWrite {
@@ -61,8 +68,14 @@ const FULL_BYTES = RECENT_MAX * RECENT_ENTRY_BYTES;
 /** The most writes that one Paxos proposal combines. It must equal the proposer's `COMBINED_WRITES_MAX`. */
 const PROPOSAL_WRITES_MAX = RECENT_MAX / 2;
 const TIMESTAMP_BYTES = 8;
+/** The offset of the write id's hash in an entry. */
+export const ID_HASH_AT = TIMESTAMP_BYTES;
 const ID_HASH_BYTES = 8;
 const NO_ID_HASH = "0".repeat(2 * ID_HASH_BYTES) as WriteIdHash;
+
+export function rangeOf(recent: RecentWrites): RecentRange {
+  return { bytes: recent, recentStart: 0, recentEnd: recent.length };
+}
 
 /** The single entry for a newly created version. */
 export function recentOf(
@@ -78,9 +91,7 @@ export function recentOf(
 
 /** Merges two lists. Returns one of its arguments, by identity, when the result equals it. */
 export function mergeRecent(a: RecentWrites, b: RecentWrites): RecentWrites {
-  // `withEntry` can make a list too long, and it must then be trimmed.
-  const isTooLong = a.length > FULL_BYTES;
-  if (!isTooLong && isOneWriteAfter(a, b)) return a;
+  if (isOneWriteAfter(rangeOf(a), rangeOf(b))) return a;
   const merged = trimmed(union(a, b));
   if (isSame(merged, a)) return a;
   return isSame(merged, b) ? b : merged;
@@ -128,7 +139,7 @@ export function placeholderEntry(timestamp: HlcTimestamp): RecentWrites {
 
 /** The highest timestamp of all entries. */
 export function newestListed(recent: RecentWrites): HlcTimestamp {
-  return recent.length === 0 ? NO_TIMESTAMP : (timestampAt(recent, 0) as HlcTimestamp);
+  return recent.length === 0 ? NO_TIMESTAMP : timestampAt(recent, 0);
 }
 
 /** Whether the next write evicts an entry, however young. */
@@ -147,43 +158,48 @@ export function completeAbove(recent: RecentWrites): HlcTimestamp {
   return (isFull(recent) ? timestampAt(recent, last) : oldestKept(recent)) as HlcTimestamp;
 }
 
-interface EvictedWrite extends KnownWrite {
-  /** The offset of the write id's hash in the earlier list. */
-  readonly idAt: number;
+/**
+ * The entries of `before` that are older than all of `after` are evicted.
+ * @returns the offset in `before.bytes` of the newest of them; `before.recentEnd` if there are none
+ */
+export function firstEvicted(before: RecentRange, after: RecentRange): number {
+  let at = before.recentEnd;
+  if (after.recentEnd === after.recentStart) return at;
+  while (at > before.recentStart && compareToOldest(before, at - RECENT_ENTRY_BYTES, after) < 0)
+    at -= RECENT_ENTRY_BYTES;
+  return at;
 }
 
-interface Evictions {
-  /** Newest first. */
-  readonly writes: readonly EvictedWrite[];
-  /**
-   * For a register: the evicted writes are known to be decided. That is so if the later list continues the earlier one:
-   * its oldest entry is in the earlier list, at position `PROPOSAL_WRITES_MAX` or beyond. A shorter overlap could be
-   * just the writes of one proposal, made twice on different ancestors, one of which was abandoned.
-   */
-  readonly areConsecutive: boolean;
+/**
+ * For a register: whether the evicted writes are known to be decided. That is so if the later list continues the
+ * earlier one: its oldest entry is in the earlier list, at position `PROPOSAL_WRITES_MAX` or beyond. A shorter overlap
+ * could be just the writes of one proposal, made twice on different ancestors, one of which was abandoned.
+ *
+ * @param evictedAt the result of {@link firstEvicted}
+ */
+export function areConsecutive(
+  before: RecentRange,
+  after: RecentRange,
+  evictedAt: number,
+): boolean {
+  return (
+    evictedAt - before.recentStart >= PROPOSAL_WRITES_MAX * RECENT_ENTRY_BYTES &&
+    compareToOldest(before, evictedAt - RECENT_ENTRY_BYTES, after) === 0
+  );
 }
 
-/** The entries of `before` that are older than all of `after`; undefined if there are none. */
-export function evictionsOf(before: RecentWrites, after: RecentWrites): Evictions | undefined {
-  if (after.length === 0) return undefined;
-  const oldestOffset = after.length - RECENT_ENTRY_BYTES;
-  let keptBytes = before.length;
-  while (
-    keptBytes > 0 &&
-    compareEntries(before, keptBytes - RECENT_ENTRY_BYTES, after, oldestOffset) < 0
-  )
-    keptBytes -= RECENT_ENTRY_BYTES;
-  if (keptBytes === before.length) return undefined;
-  const writes: EvictedWrite[] = [];
-  for (let at = keptBytes; at < before.length; at += RECENT_ENTRY_BYTES) {
-    const idAt = at + TIMESTAMP_BYTES;
-    const timestamp = timestampAt(before, at) as HlcTimestamp;
-    writes.push({ idAt, timestamp, contentHash: u32At(before, idAt + ID_HASH_BYTES) });
-  }
-  const areConsecutive =
-    keptBytes >= PROPOSAL_WRITES_MAX * RECENT_ENTRY_BYTES &&
-    compareEntries(before, keptBytes - RECENT_ENTRY_BYTES, after, oldestOffset) === 0;
-  return { writes, areConsecutive };
+function compareToOldest({ bytes }: RecentRange, at: number, other: RecentRange): number {
+  return compareEntries(bytes, at, other.bytes, other.recentEnd - RECENT_ENTRY_BYTES);
+}
+
+/** The timestamp of the entry at this offset. */
+export function timestampAt(bytes: Uint8Array, at: number): HlcTimestamp {
+  return u64At(bytes, at) as HlcTimestamp;
+}
+
+/** The content hash of the entry at this offset. */
+export function contentHashAt(bytes: Uint8Array, at: number): number {
+  return u32At(bytes, at + ID_HASH_AT + ID_HASH_BYTES);
 }
 
 /** The timestamp of each entry, by the hex text of that timestamp and its write id's hash. */
@@ -191,24 +207,21 @@ export function listedWrites(recent: RecentWrites): ReadonlyMap<string, HlcTimes
   const writes = new Map<string, HlcTimestamp>();
   for (let at = 0; at < recent.length; at += RECENT_ENTRY_BYTES) {
     const id = hex(recent.subarray(at, at + TIMESTAMP_BYTES + ID_HASH_BYTES));
-    writes.set(id, timestampAt(recent, at) as HlcTimestamp);
+    writes.set(id, timestampAt(recent, at));
   }
   return writes;
 }
 
 /** The newest entry of this write id. */
 export function findRecent(recent: RecentWrites, id: WriteIdHash): KnownWrite | undefined {
-  // `id` is hex text. This is the first byte that it encodes.
-  const firstByte = hexWordAt(id, 0) >>> 24;
+  // `id` is hex text. These are the first four bytes that it encodes.
+  const high = hexWordAt(id, 0);
   for (let at = 0; at < recent.length; at += RECENT_ENTRY_BYTES) {
-    const idAt = at + TIMESTAMP_BYTES;
-    // This byte rules out nearly every entry, without making a text of its hash.
-    if (recent[idAt] !== firstByte) continue;
-    if (hex(recent.subarray(idAt, idAt + ID_HASH_BYTES)) !== id) continue;
-    const reader = new ByteReader(recent, at);
-    const timestamp = reader.u64() as HlcTimestamp;
-    reader.skip(ID_HASH_BYTES);
-    return { timestamp, contentHash: reader.u32() };
+    const idAt = at + ID_HASH_AT;
+    // The first byte rules out nearly every entry.
+    if (recent[idAt] !== high >>> 24 || u32At(recent, idAt) !== high >>> 0) continue;
+    if (u32At(recent, idAt + 4) !== hexWordAt(id, 8) >>> 0) continue;
+    return { timestamp: timestampAt(recent, at), contentHash: contentHashAt(recent, at) };
   }
   return undefined;
 }
@@ -233,18 +246,19 @@ export function hasEvicted(recent: RecentWrites, timestamp: HlcTimestamp): boole
 }
 
 /**
- * Whether `a` is `b` plus one newer write. This is so for nearly every record that arrives, compared with the
- * stored one, and one comparison of bytes shows it.
+ * Whether `a` is `b` plus one newer write, and so is the result of their merge. This is so for nearly every record that
+ * arrives, compared with the stored one, and one comparison of bytes shows it.
  */
-function isOneWriteAfter(a: RecentWrites, b: RecentWrites): boolean {
-  const olderBytes = a.length - RECENT_ENTRY_BYTES;
-  if (olderBytes < 0) return false;
+export function isOneWriteAfter(a: RecentRange, b: RecentRange): boolean {
+  const aBytes = a.recentEnd - a.recentStart;
+  const bBytes = b.recentEnd - b.recentStart;
+  // `withEntry` can make a list too long, and it must then be trimmed.
+  if (aBytes === 0 || aBytes > FULL_BYTES) return false;
+  const olderBytes = aBytes - RECENT_ENTRY_BYTES;
   // `b` must be as long as the older part of `a`. It may be longer if `a` is full, and so has evicted `b`'s oldest.
-  const lengthFits = a.length === FULL_BYTES ? b.length >= olderBytes : b.length === olderBytes;
-  if (!lengthFits) return false;
-  // A single entry is compared in place, without views.
-  if (olderBytes === RECENT_ENTRY_BYTES) return compareEntries(a, RECENT_ENTRY_BYTES, b, 0) === 0;
-  return equalBytes(a.subarray(RECENT_ENTRY_BYTES), b.subarray(0, olderBytes));
+  const lengthFits = aBytes === FULL_BYTES ? bBytes >= olderBytes : bBytes === olderBytes;
+  const olderAt = a.recentStart + RECENT_ENTRY_BYTES;
+  return lengthFits && equalParts(a.bytes, olderAt, b.bytes, b.recentStart, olderBytes);
 }
 
 /** Lists that differ usually do so in their newest entry, which can be compared without a native call. */
@@ -262,7 +276,8 @@ function union(a: RecentWrites, b: RecentWrites): RecentWrites {
   let j = 0;
   while (i < a.length && j < b.length) {
     const order = compareEntries(a, i, b, j);
-    const [from, at] = order >= 0 ? [a, i] : [b, j];
+    const from = order >= 0 ? a : b;
+    const at = order >= 0 ? i : j;
     for (let k = 0; k < RECENT_ENTRY_BYTES; k++) out[length + k] = from[at + k] ?? 0;
     length += RECENT_ENTRY_BYTES;
     if (order >= 0) i += RECENT_ENTRY_BYTES;
@@ -304,8 +319,4 @@ function part(recent: RecentWrites, start: number, end: number): RecentWrites {
 /** The oldest timestamp that is kept, relative to the newest entry. */
 function oldestKept(recent: RecentWrites): number {
   return timestampAt(recent, 0) - RECENT_MS * TIMESTAMPS_PER_MS;
-}
-
-function timestampAt(recent: RecentWrites, at: number): number {
-  return u32At(recent, at) * 2 ** 32 + u32At(recent, at + 4);
 }

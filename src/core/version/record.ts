@@ -2,12 +2,7 @@ import { assert } from "../assert.ts";
 import { CHECKSUM_BYTES, hasValidChecksum } from "../encoding/checksum.ts";
 import { ByteReader, DecodeError, NewerFormatError } from "../encoding/codec.ts";
 import type { RecordKey } from "../record-key.ts";
-import {
-  decodeLww,
-  isTombstone,
-  LWW_OVERHEAD_BYTES_MAX,
-  type LwwRecord,
-} from "./lww/lww-record.ts";
+import { checkLww, isTombstone, LWW_OVERHEAD_BYTES_MAX, LwwRecord } from "./lww/lww-record.ts";
 import {
   decodeSiblings,
   isSiblingsMode,
@@ -109,7 +104,7 @@ export function decodeVerified(bytes: Uint8Array): KvRecord {
   const isRegister = mode === MODE_STRONG || mode === MODE_COUNTER || mode === MODE_INTENT;
   if (format === FORMAT && isRegister) return decodeStrong(bytes, reader);
   const formatKnown = format === FORMAT || format === FORMAT_WITHOUT_RECENT;
-  if (formatKnown && mode === MODE_LWW) return decodeLww(bytes, reader);
+  if (formatKnown && mode === MODE_LWW) return new LwwRecord(bytes, checkLww(reader, format));
   throw new NewerFormatError(`unknown format ${format} or mode ${mode} of a record`);
 }
 
@@ -129,7 +124,5 @@ export function asRegister(record: KvRecord | undefined): StrongRecord | undefin
 
 /** The version in a register if it has a TTL. Other versions are not even decoded. */
 export function versionWithTtl(record: KvRecord | undefined): Version | undefined {
-  return record?.mode === "strong" && record.registerValue?.expires === true
-    ? record.version
-    : undefined;
+  return record?.mode === "strong" && record.expires ? record.version : undefined;
 }

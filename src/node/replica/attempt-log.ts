@@ -44,12 +44,15 @@ export class AttemptLog {
     return this.#now - since >= RETRY_HORIZON_MS;
   }
 
-  /** Records the timestamp that the attempt proposes. `attempt.tag` tells it from the write's other attempts. */
-  note({ key, idHash, attempt }: TimestampQuery): void {
-    this.#now = awakeNow(this.#clock);
-    if (attempt === undefined || attempt.timestamp === NO_TIMESTAMP) return;
-    const entry = { timestamp: attempt.timestamp, tag: attempt.tag, flag: false };
-    this.#table.add(keyedIdOf(key, idHash), entry, this.#now);
+  /** Records the timestamp that each attempt proposes. `attempt.tag` tells it from the write's other attempts. */
+  note(queries: readonly TimestampQuery[]): void {
+    const now = awakeNow(this.#clock);
+    this.#now = now;
+    for (const { key, idHash, attempt } of queries) {
+      if (attempt === undefined || attempt.timestamp === NO_TIMESTAMP) continue;
+      const entry = { timestamp: attempt.timestamp, tag: attempt.tag, flag: false };
+      this.#table.add(keyedIdOf(key, idHash), entry, now);
+    }
   }
 
   /**
@@ -60,16 +63,12 @@ export class AttemptLog {
     if (attempt === undefined || attempt.timestamp === NO_TIMESTAMP || attempt.timestamp > newest)
       return;
     const timestamp = (newest + 1) as HlcTimestamp;
-    this.note({ key, idHash, attempt: { tag: attempt.tag, timestamp } });
+    this.note([{ key, idHash, attempt: { tag: attempt.tag, timestamp } }]);
   }
 
   /** The highest timestamp of the write's other attempts; `NO_TIMESTAMP` if there are none. */
   rivalOf({ key, idHash, attempt }: TimestampQuery): HlcTimestamp {
-    let rival = NO_TIMESTAMP;
-    if (attempt === undefined) return rival;
-    for (const { tag, timestamp } of this.#table.find(keyedIdOf(key, idHash))) {
-      if (tag !== attempt.tag && timestamp > rival) rival = timestamp;
-    }
-    return rival;
+    if (attempt === undefined) return NO_TIMESTAMP;
+    return this.#table.highestWithout(keyedIdOf(key, idHash), attempt.tag);
   }
 }

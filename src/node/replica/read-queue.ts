@@ -1,12 +1,11 @@
 import type { ReplicaResponse, OnResponse } from "../../core/response.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import type { Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
 import type { KnownRecord, ReadTicket } from "./store/record-cache.ts";
 import { KEYS_AT_A_TIME, NEWER, type StoredMetadata } from "./store/stored-records.ts";
 import type { ReplicaModules } from "./replica-modules.ts";
 
-export interface KeyRead {
+interface KeyRead {
   readonly key: RecordKey;
   /** If false, a large record may be returned as metadata only. */
   readonly withValues: boolean;
@@ -19,7 +18,7 @@ interface QueuedRead extends KeyRead {
   readonly onResponse: OnResponse<KnownRecord>;
 }
 
-/** Serves reads from the cache, and batches the cache misses that arrive together into one storage read. */
+/** Batches the cache misses that arrive together into one storage read, and caches what it finds. */
 export class ReadQueue {
   readonly #readQueueMax: number;
   readonly #modules: ReplicaModules;
@@ -37,21 +36,8 @@ export class ReadQueue {
     return this.#outstanding;
   }
 
-  read(
-    { key, withValues, span: parent }: KeyRead,
-    deadline: Instant,
-    onResponse: OnResponse<KnownRecord>,
-  ): void {
+  read({ key, withValues, span: parent }: KeyRead, onResponse: OnResponse<KnownRecord>): void {
     const { cache, clock, telemetry } = this.#modules;
-    if (clock.now() > deadline) {
-      onResponse({ kind: "refused", reason: "expired" });
-      return;
-    }
-    const cached = withValues ? cache.lookUp(key) : cache.lookUpMetadata(key);
-    if (cached !== undefined) {
-      onResponse({ kind: "ok", value: cached });
-      return;
-    }
     if (this.#outstanding >= this.#readQueueMax) {
       telemetry.metrics.refused.with("readQueueMax").add();
       onResponse({ kind: "refused", reason: "overloaded" });

@@ -1,13 +1,13 @@
 import { assert } from "../../core/assert.ts";
 import {
-  gather,
+  collect,
   type Failure,
   type OnGroupResponse,
   type OnResponse,
+  type OnResponseAt,
 } from "../../core/response.ts";
 import { GROUPED_VALUE_BYTES_MAX } from "../../core/limits/batch-limits.ts";
 import type { GroupWrite, TimestampQuery } from "../../core/messages/key-group.ts";
-import type { WritePurpose } from "../../core/limits/free-space.ts";
 import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { LogResponse, LogRequest } from "../../core/messages/changes.ts";
 import type {
@@ -23,27 +23,18 @@ import {
   recordKey,
   type RecordKey,
 } from "../../core/record-key.ts";
-import {
-  lastBallotAt,
-  NO_BALLOT,
-  timestampOfBallot,
-  type Ballot,
-} from "../../core/version/strong/ballot.ts";
 import { findRecent, newestListed } from "../../core/version/recent-writes.ts";
-import { digestOf, versionWithTtl, asRegister, type KvRecord } from "../../core/version/record.ts";
-import { accept, promise } from "../../core/version/strong/strong.ts";
-import { IncrementWindow } from "../../core/version/strong/increment-window.ts";
+import { digestOf, versionWithTtl, type KvRecord } from "../../core/version/record.ts";
 import { kindOfLease } from "../../core/version/strong/lease.ts";
-import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
-import type { WriteIdHash } from "../../core/version/write-identity.ts";
 import type { Instant } from "../../ports/clock.ts";
-import { requestVote, type PeerHandler, type ReplicaWrite } from "../../ports/peer-handler.ts";
+import type { PeerHandler, ReplicaWrite } from "../../ports/peer-handler.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { LogReader } from "./log-reader.ts";
 import { Lister } from "./lister.ts";
-import { ReadQueue, type KeyRead } from "./read-queue.ts";
-import type { KnownRecord } from "./store/record-cache.ts";
-import type { HistoryReport } from "../../core/attempts/attempt.ts";
+import { QueuedVote } from "./queued-vote.ts";
+import { ReadQueue } from "./read-queue.ts";
+import { queuedWriteOf, type WriteOptions } from "./store/commit-requests.ts";
+import { recordIn, type KnownRecord } from "./store/record-cache.ts";
 import { AttemptLog } from "./attempt-log.ts";
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import type { ReplicaModules } from "./replica-modules.ts";
@@ -51,10 +42,19 @@ import type { ReplicaModules } from "./replica-modules.ts";
 /** Limit on the record bytes in one response to `readMany` or `voteMany`. */
 const GROUP_RESPONSE_BYTES_MAX = 1024 * 1024;
 
+/** One kind of read, whose request has an item of type `I` for each key. */
+interface ReadKind<I, T> {
+  /** If false, a large record may be found as metadata only. A small one still comes in full. */
+  readonly withValues: boolean;
+  readonly keyOf: (item: I) => RecordKey;
+  readonly resultOf: (item: I, found: KnownRecord) => T;
+}
+
 /**
  * The local replica. It serves the reads, writes, Paxos votes and listings of any coordinator, local or remote. Reads
  * go to `ReadQueue`, writes and votes to the store's commit queue, listings to `Lister`, and the change feed to
- * `LogReader`.
+ * `LogReader`. A request for one key is served as a group of one. The keys of a group share their clock readings and
+ * their callback, and only the first is traced, because the queues combine them into one read or commit.
  *
  * Invariant: the replica reads and votes only for partitions that are in sync. A quorum works because each replica
  * remembers what it acknowledged. If n1 acknowledged a write with n2, lost its disk, and then reported the key as
@@ -62,7 +62,7 @@ const GROUP_RESPONSE_BYTES_MAX = 1024 * 1024;
  * is checked both before and after the storage is used. Plain writes are accepted, except on `Probation`,
  * because they only add data.
  *
- * The write fence is enforced here for ballots, and in the commit queue for client writes.
+ * The write fence is enforced by `QueuedVote` for ballots, and by the commit queue for client writes.
  *
  * A replica recognises a retry by its write id, which it remembers in three places:
  *
@@ -76,6 +76,24 @@ export class Replica implements PeerHandler {
   readonly #lister: Lister;
   readonly #logReader: LogReader;
   readonly #attemptLog: AttemptLog;
+  readonly #records: ReadKind<RecordKey, ReadResponse> = {
+    withValues: true,
+    keyOf: (key) => key,
+    resultOf: (key, found) => {
+      assert(found.kind === "full", "the record was read with its values");
+      return { record: found.record, clock: this.#clockFor(key, found.record) };
+    },
+  };
+  readonly #digests: ReadKind<RecordKey, DigestResponse> = {
+    withValues: false,
+    keyOf: (key) => key,
+    resultOf: (key, found) => this.#digestOf(key, found),
+  };
+  readonly #timestamps: ReadKind<TimestampQuery, TimestampQueryResponse> = {
+    withValues: false,
+    keyOf: ({ key }) => key,
+    resultOf: (query, found) => this.#queryResponse(query, recordIn(found)),
+  };
 
   constructor(options: { readonly readQueueMax: number }, modules: ReplicaModules) {
     this.#modules = modules;
@@ -96,12 +114,7 @@ export class Replica implements PeerHandler {
   }
 
   read(key: RecordKey, deadline: Instant, onResponse: OnResponse<ReadResponse>, span?: Span): void {
-    this.#read({ key, withValues: true, span }, deadline, (response) => {
-      if (response.kind !== "ok") return onResponse(response);
-      assert(response.value.kind === "full", "the record was read with its values");
-      const { record } = response.value;
-      onResponse({ kind: "ok", value: { record, clock: this.#clockFor(key, record) } });
-    });
+    this.#readEach([key], this.#records, deadline, onResponse, span);
   }
 
   /**
@@ -113,10 +126,7 @@ export class Replica implements PeerHandler {
     onResponse: OnResponse<DigestResponse>,
     span?: Span,
   ): void {
-    this.#read({ key, withValues: false, span }, deadline, (response) => {
-      if (response.kind !== "ok") return onResponse(response);
-      onResponse({ kind: "ok", value: this.#digestOf(key, response.value) });
-    });
+    this.#readEach([key], this.#digests, deadline, onResponse, span);
   }
 
   /**
@@ -129,15 +139,18 @@ export class Replica implements PeerHandler {
     onResponse: OnResponse<TimestampQueryResponse>,
     span?: Span,
   ): void {
-    // Noted before the read. Another attempt of this write may be committed during the read, and not show in its
-    // result.
-    this.#attemptLog.note(query);
-    this.#read({ key: query.key, withValues: false, span }, deadline, (response) => {
-      if (response.kind !== "ok") return onResponse(response);
-      const found = response.value;
-      const record = found.kind === "full" ? found.record : found.metadata.record;
-      onResponse({ kind: "ok", value: this.#queryResponse(query, record) });
-    });
+    this.#queryEach([query], deadline, onResponse, span);
+  }
+
+  #queryEach(
+    queries: readonly TimestampQuery[],
+    deadline: Instant,
+    onResponse: OnResponseAt<TimestampQueryResponse>,
+    span: Span | undefined,
+  ): void {
+    // Noted before the read. Another attempt of a write may be committed during the read, and not show in its result.
+    this.#attemptLog.note(queries);
+    this.#readEach(queries, this.#timestamps, deadline, onResponse, span);
   }
 
   #queryResponse(query: TimestampQuery, record: KvRecord | undefined): TimestampQueryResponse {
@@ -180,28 +193,37 @@ export class Replica implements PeerHandler {
     onResponse: OnResponse<"applied">,
     span?: Span,
   ): void {
-    // Counts the load, so that background work can yield to clients.
-    this.#modules.onRequest();
-    if (this.#modules.probation.isActive) return onResponse(RESYNCHRONISING);
+    this.#writeEach([write], write, deadline, onResponse, span);
+  }
+
+  #writeEach(
+    writes: GroupWrite["writes"],
+    options: WriteOptions,
+    deadline: Instant,
+    onResponse: OnResponseAt<"applied">,
+    span: Span | undefined,
+  ): void {
+    const { clock, commits, onRequest, probation, staleUpTo } = this.#modules;
+    const submission = { queuedAt: clock.now(), deadline, onResponse, span };
     // During a resync or a rebalance, the local `siblings` record may be from an old disk. Say that the other replicas
     // have had every version up to 100 (`staleUpTo`), and the incoming record lacks a local value from 90. They have
     // deleted that value and collected its tombstone, so `correctsUpTo` tells the commit to drop it before the merge.
     //
     // This is not done for a record from another cluster (`isMirrored`), or for a repair that may itself be older than
     // the GC watermark (`above`: it was pulled by anti-entropy, or sent by a node that stores no data).
-    const canCorrect = write.isMirrored !== true && write.above === undefined;
-    const correctsUpTo =
-      write.record.mode === "siblings" && canCorrect
-        ? this.#modules.staleUpTo(write.key)
-        : undefined;
-    const queued = correctsUpTo === undefined ? write : { ...write, correctsUpTo };
-    this.#modules.commits.write(queued, deadline, onResponse, span);
+    const canCorrect = options.isMirrored !== true && options.above === undefined;
+    writes.forEach((write, at) => {
+      // Counts the load, so that background work can yield to clients.
+      onRequest();
+      if (probation.isActive) return onResponse(RESYNCHRONISING, at);
+      const correctsUpTo =
+        write.record.mode === "siblings" && canCorrect ? staleUpTo(write.key) : undefined;
+      const ofKey = correctsUpTo === undefined ? options : { ...options, correctsUpTo };
+      commits.enqueue(queuedWriteOf(write, at, ofKey, submission), options.purpose);
+    });
   }
 
-  /**
-   * The read queue combines the keys into one storage read, so only the first is traced. A record that is large, or no
-   * longer fits into the response, is returned as a digest.
-   */
+  /** A record that is large, or no longer fits into the response, is returned as a digest. */
   readMany(
     keys: readonly RecordKey[],
     deadline: Instant,
@@ -209,7 +231,7 @@ export class Replica implements PeerHandler {
     span?: Span,
   ): void {
     let bytesLeft = GROUP_RESPONSE_BYTES_MAX;
-    const respond = (key: RecordKey, found: KnownRecord): ReadResponse | DigestResponse => {
+    const resultOf = (key: RecordKey, found: KnownRecord): ReadResponse | DigestResponse => {
       if (found.kind !== "full") return this.#digestOf(key, found);
       const { record } = found;
       const bytes = record?.bytes.length ?? 0;
@@ -217,15 +239,8 @@ export class Replica implements PeerHandler {
       bytesLeft -= bytes;
       return { record, clock: this.#clockFor(key, record) };
     };
-    const readOne = (key: RecordKey, onKey: OnResponse<ReadResponse | DigestResponse>): void => {
-      // `withValues: false` only permits metadata in place of a large record. A small one still comes in full.
-      const read = { key, withValues: false, span: key === keys[0] ? span : undefined };
-      this.#read(read, deadline, (response) => {
-        if (response.kind !== "ok") return onKey(response);
-        onKey({ kind: "ok", value: respond(key, response.value) });
-      });
-    };
-    gather(keys, readOne, onResponse);
+    const kind = { withValues: false, keyOf: this.#records.keyOf, resultOf };
+    this.#readEach(keys, kind, deadline, collect(keys, onResponse), span);
   }
 
   digestMany(
@@ -234,11 +249,7 @@ export class Replica implements PeerHandler {
     onResponse: OnGroupResponse<DigestResponse>,
     span?: Span,
   ): void {
-    gather(
-      keys,
-      (key, onKey) => this.digest(key, deadline, onKey, key === keys[0] ? span : undefined),
-      onResponse,
-    );
+    this.#readEach(keys, this.#digests, deadline, collect(keys, onResponse), span);
   }
 
   queryTimestamps(
@@ -247,74 +258,50 @@ export class Replica implements PeerHandler {
     onResponse: OnGroupResponse<TimestampQueryResponse>,
     span?: Span,
   ): void {
-    gather(
-      queries,
-      (query, onKey) =>
-        this.queryTimestamp(query, deadline, onKey, query === queries[0] ? span : undefined),
-      onResponse,
-    );
+    this.#queryEach(queries, deadline, collect(queries, onResponse), span);
   }
 
-  /** The commit queue combines the keys into one commit, so only the first is traced. */
   writeMany(
     { writes, durability, isMirrored }: GroupWrite,
     deadline: Instant,
     onResponse: OnGroupResponse<"applied">,
     span?: Span,
   ): void {
-    gather(
-      writes,
-      ({ key, record }, onKey) =>
-        this.write(
-          { key, record, durability, purpose: "client", isMirrored, isGrouped: true },
-          deadline,
-          onKey,
-          key === writes[0]?.key ? span : undefined,
-        ),
-      onResponse,
-    );
+    const options: WriteOptions = { durability, purpose: "client", isMirrored, isGrouped: true };
+    this.#writeEach(writes, options, deadline, collect(writes, onResponse), span);
   }
 
   voteMany(
     requests: readonly VoteRequest[],
     deadline: Instant,
     onResponse: OnGroupResponse<Vote>,
+    span?: Span,
   ): void {
+    const onEach = collect(requests, onResponse);
     let bytesLeft = GROUP_RESPONSE_BYTES_MAX;
-    const withinLimit = (vote: Vote): Vote => {
-      if (vote.kind !== "granted" || vote.record === undefined) return vote;
-      const { bytes, promised } = vote.record;
+    const withinLimit: OnResponseAt<Vote> = (vote, at) => {
+      const record =
+        vote.kind === "ok" && vote.value.kind === "granted" ? vote.value.record : undefined;
+      if (record === undefined) return onEach(vote, at);
+      const { bytes, promised } = record;
       // The record does not fit into the response. Report a preemption (`outbid`), after which the proposer retries.
-      if (bytes.length > bytesLeft) return { kind: "outbid", promised };
+      if (bytes.length > bytesLeft)
+        return onEach({ kind: "ok", value: { kind: "outbid", promised } }, at);
       bytesLeft -= bytes.length;
-      return vote;
+      onEach(vote, at);
     };
-    gather<VoteRequest, Vote>(
-      requests,
-      (request, onKey) =>
-        requestVote(this, request, deadline, (vote) =>
-          onKey(vote.kind === "ok" ? { kind: "ok", value: withinLimit(vote.value) } : vote),
-        ),
-      onResponse,
-    );
+    this.#voteEach(requests, deadline, withinLimit, span);
   }
 
   /** Paxos phase 1 for a key of a `strong` bucket. */
   promise(
-    request: PromiseRequest,
+    { key, ballot, purpose, idHashes, areIncrements }: PromiseRequest,
     deadline: Instant,
     onResponse: OnResponse<Vote>,
     span?: Span,
   ): void {
-    const { key, ballot, purpose } = request;
-    const decide = (stored: StrongRecord | undefined): StrongRecord | undefined =>
-      promise(key, stored, ballot);
-    this.#vote(
-      { key, ballot, record: undefined, purpose, decide, promiseRequest: request },
-      deadline,
-      onResponse,
-      span,
-    );
+    const request = { kind: "promise", key, ballot, purpose, idHashes, areIncrements } as const;
+    this.#voteEach([request], deadline, onResponse, span);
   }
 
   /** Paxos phase 2. */
@@ -324,14 +311,7 @@ export class Replica implements PeerHandler {
     onResponse: OnResponse<Vote>,
     span?: Span,
   ): void {
-    const decide = (stored: StrongRecord | undefined): StrongRecord | undefined =>
-      accept(stored, record);
-    this.#vote(
-      { key, ballot: record.accepted, record, purpose, decide },
-      deadline,
-      onResponse,
-      span,
-    );
+    this.#voteEach([{ kind: "accept", key, record, purpose }], deadline, onResponse, span);
   }
 
   list(request: ListRequest, deadline: Instant, onResponse: OnResponse<ListResponse>): void {
@@ -373,102 +353,25 @@ export class Replica implements PeerHandler {
     void this.#logReader.respond(request, deadline).then(onResponse);
   }
 
-  /**
-   * A replica does not vote while its data directory may be missing earlier promises. Its write fence acts as a promise
-   * for every key, and so replaces the promises of the registers that were garbage-collected.
-   */
-  #vote(
-    { key, ballot, record, purpose, decide, promiseRequest }: VoteStep,
+  /** A replica does not vote while its data directory may be missing earlier promises. */
+  #voteEach(
+    requests: readonly VoteRequest[],
     deadline: Instant,
-    onResponse: OnResponse<Vote>,
-    span?: Span,
+    onResponse: OnResponseAt<Vote>,
+    span: Span | undefined,
   ): void {
-    const { commits, fence, isInSync } = this.#modules;
-    this.#modules.onRequest();
-    if (this.#hasLostData(key)) return onResponse(DATA_LOST);
-    const partition = partitionOfRecordKey(key);
-    if (!isInSync(partition)) return onResponse(RESYNCHRONISING);
-    let vote: Vote | undefined;
-    // The commit queue calls this with the stored record, and stores the result. The vote is sent only after that.
-    const next = (stored: KvRecord | undefined): KvRecord | undefined => {
-      const register = asRegister(stored);
-      const granted = timestampOfBallot(ballot) > fence() ? decide(register) : undefined;
-      if (granted === undefined) {
-        vote = preemption(register, fence());
-        return stored;
-      }
-      // Only phase 1, which has no proposal (`record`), returns the register.
-      vote = this.#grantedVote(key, record === undefined ? granted : undefined, promiseRequest);
-      return granted;
-    };
-    commits.write(
-      { key, record, next, purpose },
-      deadline,
-      (response) => {
-        if (response.kind !== "ok") return onResponse(response);
-        // The partition may have been found out of sync during the write, which cannot be undone.
-        if (vote === undefined || !isInSync(partition)) return onResponse(OUTCOME_UNKNOWN);
-        onResponse({ kind: "ok", value: vote });
-      },
-      span,
-    );
-  }
-
-  /** @param register the stored one in phase 1; undefined in phase 2, whose response needs none */
-  #grantedVote(
-    key: RecordKey,
-    register: StrongRecord | undefined,
-    promiseRequest: VoteStep["promiseRequest"],
-  ): Vote {
-    const leaseLeftMs = this.#modules.leases.leftMs(key, register?.version);
-    const history = register && this.#lookUpWriteIds(key, register, promiseRequest);
-    return { kind: "granted", record: register, leaseLeftMs, history };
-  }
-
-  #lookUpWriteIds(
-    key: RecordKey,
-    register: StrongRecord,
-    request: VoteStep["promiseRequest"],
-  ): HistoryReport | undefined {
-    if (request?.idHashes === undefined) return undefined;
-    return request.areIncrements === true
-      ? this.#incrementsOf(key, register, request.idHashes)
-      : this.#historyOf(key, register, request.idHashes);
-  }
-
-  /** Which of the write ids this replica has seen for the key, and how far back its memory of write ids reaches. */
-  #historyOf(key: RecordKey, record: StrongRecord, ids: readonly WriteIdHash[]): HistoryReport {
-    const { fence, history } = this.#modules;
-    const writes = ids.map((idHash) => {
-      const listed = findRecent(record.recent, idHash);
-      // `history` comes first, because only it can show a write as decided. The record may be an abandoned proposal.
-      return history.find(key, idHash) ?? (listed && { ...listed, isDecided: false });
+    const { clock, commits } = this.#modules;
+    const submission = { queuedAt: clock.now(), deadline, onResponse, span };
+    requests.forEach((request, at) => {
+      const refusal = this.#admit(request.key);
+      if (refusal !== undefined) return onResponse(refusal, at);
+      commits.enqueue(new QueuedVote(request, at, submission, this.#modules), request.purpose);
     });
-    return { knownMs: history.knownMs(key, record, fence()), writes };
-  }
-
-  /**
-   * As `#historyOf`, for a counter. Its window has its own `isDecided` flags, so it is searched first. The hash of an
-   * increment's operands serves as its content hash.
-   */
-  #incrementsOf(key: RecordKey, record: StrongRecord, ids: readonly WriteIdHash[]): HistoryReport {
-    const { fence, history } = this.#modules;
-    // No limits, so that decoding the window evicts nothing.
-    const limits = { entriesMax: Infinity, agedUpTo: NO_TIMESTAMP };
-    const window = new IncrementWindow(record.window ?? EMPTY_BYTES, limits);
-    const writes = ids.map((idHash) => {
-      const listed = window.entryOf(idHash);
-      if (listed === undefined) return history.findIncrement(key, idHash);
-      const { timestamp, operands: contentHash, isDecided, value: counter } = listed;
-      return { timestamp, contentHash, isDecided, counter };
-    });
-    return { knownMs: history.incrementsKnownMs(key, fence()), writes };
   }
 
   #digestOf(key: RecordKey, found: KnownRecord): DigestResponse {
     const digest = found.kind === "full" ? digestOf(found.record) : found.metadata.digest;
-    const record = found.kind === "full" ? found.record : found.metadata.record;
-    return { digest, clock: this.#clockFor(key, record) };
+    return { digest, clock: this.#clockFor(key, recordIn(found)) };
   }
 
   /**
@@ -484,45 +387,52 @@ export class Replica implements PeerHandler {
     return Math.max(clockReading(), timestampOfMs(version.expiresAt)) as HlcTimestamp;
   }
 
-  /** Whether the key's bucket has no other replica, and has lost writes here. `refusesAny` saves parsing the key. */
-  #hasLostData(key: RecordKey): boolean {
-    const { soleCopies } = this.#modules;
-    return soleCopies.refusesAny && soleCopies.refuses(bucketOfRecordKey(key));
+  /** Counts a read or a vote as load. @returns the refusal if what is stored for the key cannot be trusted */
+  #admit(key: RecordKey): Failure | undefined {
+    const { isInSync, onRequest, soleCopies } = this.#modules;
+    onRequest();
+    // The key's bucket has no other replica, and has lost writes here. `refusesAny` saves parsing the key.
+    if (soleCopies.refusesAny && soleCopies.refuses(bucketOfRecordKey(key))) return DATA_LOST;
+    return isInSync(partitionOfRecordKey(key)) ? undefined : RESYNCHRONISING;
   }
 
-  #read(read: KeyRead, deadline: Instant, onResponse: OnResponse<KnownRecord>): void {
-    const { isInSync } = this.#modules;
-    this.#modules.onRequest();
-    if (this.#hasLostData(read.key)) return onResponse(DATA_LOST);
-    const partition = partitionOfRecordKey(read.key);
-    if (!isInSync(partition)) return onResponse(RESYNCHRONISING);
-    this.#reads.read(read, deadline, (response) =>
+  #readEach<I, T>(
+    items: readonly I[],
+    kind: ReadKind<I, T>,
+    deadline: Instant,
+    onResponse: OnResponseAt<T>,
+    span: Span | undefined,
+  ): void {
+    const { cache, clock } = this.#modules;
+    const lateness = clock.now() > deadline ? EXPIRED : undefined;
+    items.forEach((item, at) => {
+      const key = kind.keyOf(item);
+      const refusal = this.#admit(key) ?? lateness;
+      if (refusal !== undefined) return onResponse(refusal, at);
+      const cached = kind.withValues ? cache.lookUp(key) : cache.lookUpMetadata(key);
+      if (cached === undefined) return this.#readStored(item, at, kind, onResponse, span);
+      onResponse({ kind: "ok", value: kind.resultOf(item, cached) }, at);
+    });
+  }
+
+  #readStored<I, T>(
+    item: I,
+    at: number,
+    { withValues, keyOf, resultOf }: ReadKind<I, T>,
+    onResponse: OnResponseAt<T>,
+    span: Span | undefined,
+  ): void {
+    const key = keyOf(item);
+    this.#reads.read({ key, withValues, span: at === 0 ? span : undefined }, (response) => {
       // The partition may have been found out of sync during the read.
-      onResponse(isInSync(partition) ? response : RESYNCHRONISING),
-    );
+      if (!this.#modules.isInSync(partitionOfRecordKey(key)))
+        return onResponse(RESYNCHRONISING, at);
+      if (response.kind !== "ok") return onResponse(response, at);
+      onResponse({ kind: "ok", value: resultOf(item, response.value) }, at);
+    });
   }
 }
 
-/**
- * The refusal of a ballot, `outbid`, with the ballot to exceed: the promised one, or the last that the fence rejects.
- */
-function preemption(register: StrongRecord | undefined, fence: HlcTimestamp): Vote {
-  const [promised, fenced] = [register?.promised ?? NO_BALLOT, lastBallotAt(fence)];
-  return { kind: "outbid", promised: promised > fenced ? promised : fenced };
-}
-
-interface VoteStep {
-  readonly key: RecordKey;
-  readonly ballot: Ballot;
-  /** The proposal of Paxos phase 2; undefined in phase 1. */
-  readonly record: StrongRecord | undefined;
-  readonly purpose: WritePurpose;
-  /** In phase 1: the write ids that the proposer wants looked up. */
-  readonly promiseRequest?: Pick<PromiseRequest, "idHashes" | "areIncrements">;
-  /** Returns the register's new state; undefined if it has promised a higher ballot. */
-  readonly decide: (stored: StrongRecord | undefined) => StrongRecord | undefined;
-}
-
-const OUTCOME_UNKNOWN: Failure = { kind: "unknown", reason: "storage-error" };
+const EXPIRED: Failure = { kind: "refused", reason: "expired" };
 const DATA_LOST: Failure = { kind: "refused", reason: "data-lost" };
 const RESYNCHRONISING: Failure = { kind: "refused", reason: "resynchronising" };

@@ -1,3 +1,4 @@
+import type { ByteReader } from "../../../src/core/encoding/codec.ts";
 import { hex } from "../../../src/core/encoding/bytes.ts";
 import { decodeRequest, type PeerRequest } from "../../../src/core/messages/request.ts";
 import {
@@ -24,7 +25,7 @@ interface Sender {
 interface Group {
   readonly phase: "read" | "timestamp query" | "write" | "forward" | "prepare" | "accept";
   readonly keys: readonly RecordKey[];
-  readonly decode: (payload: Uint8Array, key: RecordKey) => ReplicaResponse<unknown>;
+  readonly decode: (reader: ByteReader, key: RecordKey) => ReplicaResponse<unknown>;
 }
 
 /** Counts the states of groups (keys of a batch that share their rounds) from the responses of the replicas. */

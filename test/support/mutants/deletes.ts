@@ -60,7 +60,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   "ballots-not-fenced": {
     breaks:
       "a replica that has collected a register accepts a ballot that it had promised to reject",
-    file: "src/node/replica/replica",
+    file: "src/node/replica/queued-vote",
     find: "timestampOfBallot(ballot) > fence() ?",
     replace: "true ?",
     also: [

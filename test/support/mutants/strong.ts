@@ -23,9 +23,9 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     breaks: "a replica loses its promises in a power loss",
     mode: "strong",
     checkers: ["linearizable-register"],
-    file: "src/node/replica/store/commit-requests",
-    find: '"client",\n            durability: "sync"',
-    replace: '"client", durability: record === undefined ? "async" : "sync"',
+    file: "src/node/replica/queued-vote",
+    find: "this.at = at;",
+    replace: 'this.at = at; if (this.record === undefined) this.durability = "async";',
   },
   "read-skips-accept-phase": {
     breaks: "a read or a failed write may report a version that only a minority accepted",
@@ -54,8 +54,16 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     mode: "strong",
     checkers: ["linearizable-register"],
     file: "src/node/replica/replica",
-    find: "const { commits, fence, isInSync } = this.#modules;",
-    replace: "const { commits, fence } = this.#modules; const isInSync = () => true;",
+    find: "const refusal = this.#admit(request.key);",
+    replace:
+      "const found = this.#admit(request.key); const refusal = found === RESYNCHRONISING ? undefined : found;",
+    also: [
+      {
+        file: "src/node/replica/queued-vote",
+        find: "isInSync ? this.#vote : OUTCOME_UNKNOWN",
+        replace: "this.#vote",
+      },
+    ],
   },
   "strong-retry-applied-twice": {
     breaks: "a retry applies a write that has already taken effect",

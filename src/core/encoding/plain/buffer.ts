@@ -48,6 +48,16 @@ export class Buffer extends Uint8Array {
     return whole;
   }
 
+  compare(
+    target: Uint8Array,
+    targetStart: number,
+    targetEnd: number,
+    start: number,
+    end: number,
+  ): number {
+    return Buffer.compare(this.subarray(start, end), target.subarray(targetStart, targetEnd));
+  }
+
   override toString(encoding: Encoding = "latin1", start = 0, end: number = this.length): string {
     let text = "";
     if (encoding === "hex") {

@@ -1,10 +1,14 @@
-import { EMPTY_BYTES } from "../../encoding/bytes.ts";
 import { ACTOR_BYTES, readActor } from "../../causal/causal-context.ts";
 import { CHECKSUM_BYTES, writeChecksum } from "../../encoding/checksum.ts";
-import { ByteReader, ByteWriter, NewerFormatError } from "../../encoding/codec.ts";
+import { ByteReader, ByteWriter, NewerFormatError, u64At } from "../../encoding/codec.ts";
 import type { HlcTimestamp } from "../../hlc.ts";
 import type { RecordKey } from "../../record-key.ts";
-import { RECENT_ENTRY_BYTES, RECENT_MAX, type RecentWrites } from "../recent-writes.ts";
+import {
+  RECENT_ENTRY_BYTES,
+  RECENT_MAX,
+  type RecentRange,
+  type RecentWrites,
+} from "../recent-writes.ts";
 import {
   FIELDS_BYTES_MAX,
   fieldsBytes,
@@ -40,10 +44,9 @@ import { FORMAT, FORMAT_WITHOUT_RECENT, MODE_LWW } from "../record-format.ts";
  *
  * Replicas compare timestamps and pass bytes on, so the other fields of a version are decoded only on demand.
  */
-export class LwwRecord {
+export class LwwRecord implements RecentRange {
   readonly kind = "record";
   readonly mode = "lww";
-  readonly timestamp: HlcTimestamp;
   readonly bytes: Uint8Array;
   /** The offset in `bytes` of the count of recent writes; 0 in format 1, which has none. */
   readonly recentAt: number;
@@ -51,26 +54,31 @@ export class LwwRecord {
   #recent: RecentWrites | undefined;
 
   /** Only for the codec below, which has validated `bytes`. */
-  constructor(bytes: Uint8Array, timestamp: HlcTimestamp, recentAt: number) {
+  constructor(bytes: Uint8Array, recentAt: number) {
     this.bytes = bytes;
-    this.timestamp = timestamp;
     this.recentAt = recentAt;
   }
 
+  get timestamp(): HlcTimestamp {
+    return lwwTimestampAt(this.bytes, 0);
+  }
+
+  get recentStart(): number {
+    return this.recentAt + 1;
+  }
+
+  get recentEnd(): number {
+    return recentEndOf(this.bytes, this.recentAt);
+  }
+
   get recent(): RecentWrites {
-    if (this.#recent !== undefined) return this.#recent;
-    if (this.recentAt === 0) return EMPTY_BYTES;
-    const start = this.recentAt + 1;
-    const count = this.bytes[this.recentAt] ?? 0;
-    return (this.#recent = this.bytes.subarray(start, start + count * RECENT_ENTRY_BYTES));
+    return (this.#recent ??= this.bytes.subarray(this.recentStart, this.recentEnd));
   }
 
   /** The size of the value, without decoding it. */
   get valueBytes(): number {
-    const { bytes, recentAt } = this;
-    if (recentAt === 0) return this.version.content?.value.length ?? 0;
-    const valueAt = recentAt + 1 + (bytes[recentAt] ?? 0) * RECENT_ENTRY_BYTES;
-    return bytes.length - CHECKSUM_BYTES - valueAt;
+    if (this.recentAt === 0) return this.version.content?.value.length ?? 0;
+    return this.bytes.length - CHECKSUM_BYTES - this.recentEnd;
   }
 
   get version(): Version {
@@ -83,7 +91,7 @@ export class LwwRecord {
 
   /** Whether the version has an expiry, read from the flags without decoding it. */
   get expires(): boolean {
-    return ((this.bytes[FLAGS_OFFSET] ?? 0) & FLAG_EXPIRY) !== 0;
+    return hasExpiryAt(this.bytes, 0);
   }
 
   /** Whether the version is a tombstone, also read from the flags. */
@@ -109,6 +117,22 @@ const FIXED_BYTES = IDENTITY_END + 1 + CHECKSUM_BYTES;
 export const LWW_OVERHEAD_BYTES_MAX =
   FIXED_BYTES + FIELDS_BYTES_MAX + (RECENT_MAX + 1) * RECENT_ENTRY_BYTES;
 
+/** The timestamp of the record that begins at this offset. A register reads the record in it this way. */
+export function lwwTimestampAt(bytes: Uint8Array, start: number): HlcTimestamp {
+  return u64At(bytes, start + FLAGS_OFFSET + 1) as HlcTimestamp;
+}
+
+/** Whether the record that begins at this offset has an expiry. */
+export function hasExpiryAt(bytes: Uint8Array, start: number): boolean {
+  return ((bytes[start + FLAGS_OFFSET] ?? 0) & FLAG_EXPIRY) !== 0;
+}
+
+/** The end of the recent writes, which follow their count. @param recentAt the count's offset; 0 if there is no list */
+export function recentEndOf(bytes: Uint8Array, recentAt: number): number {
+  const count = recentAt === 0 ? 0 : (bytes[recentAt] ?? 0);
+  return recentAt + 1 + count * RECENT_ENTRY_BYTES;
+}
+
 export function encodeRecord(key: RecordKey, version: Version, recent: RecentWrites): LwwRecord {
   const { content } = version;
   const writer = new ByteWriter(
@@ -125,55 +149,53 @@ export function encodeRecord(key: RecordKey, version: Version, recent: RecentWri
   writer.bytes(recent);
   if (content !== undefined) writer.bytes(content.value);
   writeChecksum(writer, key);
-  return new LwwRecord(writer.written(), version.timestamp, recentAt);
+  return new LwwRecord(writer.written(), recentAt);
 }
 
 /** The same version with other recent writes. The result does not keep the old bytes in memory. */
 export function withRecent(key: RecordKey, record: LwwRecord, recent: RecentWrites): LwwRecord {
-  const { bytes, timestamp, recentAt } = record;
+  const { bytes, recentAt, recentStart, recentEnd } = record;
   if (recentAt === 0) return encodeRecord(key, record.version, recent);
-  const valueAt = recentAt + 1 + record.recent.length;
-  const writer = new ByteWriter(bytes.length - record.recent.length + recent.length);
+  const writer = new ByteWriter(bytes.length - (recentEnd - recentStart) + recent.length);
   writer.bytes(bytes.subarray(0, recentAt));
   writer.u8(recent.length / RECENT_ENTRY_BYTES);
   writer.bytes(recent);
-  writer.bytes(bytes.subarray(valueAt, bytes.length - CHECKSUM_BYTES));
+  writer.bytes(bytes.subarray(recentEnd, bytes.length - CHECKSUM_BYTES));
   writeChecksum(writer, key);
-  return new LwwRecord(writer.written(), timestamp, recentAt);
+  return new LwwRecord(writer.written(), recentAt);
 }
 
 /** For a metadata entry: the same version, with an empty value and no recent writes. Not for format 1. */
-export function lwwMetadataOf(
-  key: RecordKey,
-  { bytes, timestamp, recentAt }: LwwRecord,
-): LwwRecord {
+export function lwwMetadataOf(key: RecordKey, { bytes, recentAt }: LwwRecord): LwwRecord {
   const writer = new ByteWriter(recentAt + 1 + CHECKSUM_BYTES);
   writer.bytes(bytes.subarray(0, recentAt));
   writer.u8(0);
   writeChecksum(writer, key);
-  return new LwwRecord(writer.written(), timestamp, recentAt);
+  return new LwwRecord(writer.written(), recentAt);
 }
 
 /**
- * Decodes bytes whose checksum has been verified.
+ * Checks the fields of a record whose checksum has been verified, and decodes none of them.
  *
  * @param reader positioned after the mode, and ending before the checksum
+ * @returns the offset in the reader's source of the count of recent writes; 0 in format 1
  * @throws DecodeError
  */
-export function decodeLww(bytes: Uint8Array, reader: ByteReader): LwwRecord {
-  const hasRecent = bytes[0] !== FORMAT_WITHOUT_RECENT;
+export function checkLww(reader: ByteReader, format: number): number {
+  const hasRecent = format !== FORMAT_WITHOUT_RECENT;
   const flags = reader.u8();
   if ((flags & ~(hasRecent ? FLAGS_KNOWN : FLAGS_WITHOUT_EXPIRY)) !== 0) {
     throw new NewerFormatError("unknown flags of a record");
   }
-  const timestamp = reader.u64() as HlcTimestamp;
+  // The timestamp, which must be a safe integer.
+  reader.u64();
   reader.skip(ACTOR_BYTES);
   skipFields(reader, flags);
   const recentAt = hasRecent ? reader.at : 0;
   if (hasRecent) reader.skip(reader.u8() * RECENT_ENTRY_BYTES);
   // The remaining bytes are the value, so a tombstone must have none.
   if (flags & FLAG_TOMBSTONE) reader.finish();
-  return new LwwRecord(bytes, timestamp, recentAt);
+  return recentAt;
 }
 
 /** A fast path for listings. Stricter than `isDeleted`: only the current format, with no other flag set. */

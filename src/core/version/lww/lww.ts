@@ -1,6 +1,6 @@
 import { compareBytes, equalBytes } from "../../encoding/bytes.ts";
 import type { RecordKey } from "../../record-key.ts";
-import { mergeRecent } from "../recent-writes.ts";
+import { isOneWriteAfter, mergeRecent } from "../recent-writes.ts";
 import { withRecent, type LwwRecord } from "./lww-record.ts";
 import type { Content } from "../version.ts";
 
@@ -10,8 +10,11 @@ import type { Content } from "../version.ts";
  * permanently or resurrect deleted values. The recent writes of both records are merged.
  */
 export function mergeLww(key: RecordKey, stored: LwwRecord, incoming: LwwRecord): LwwRecord {
-  const [winner, loser] =
-    compareVersions(incoming, stored) > 0 ? [incoming, stored] : [stored, incoming];
+  const isNewer = compareVersions(incoming, stored) > 0;
+  const winner = isNewer ? incoming : stored;
+  const loser = isNewer ? stored : incoming;
+  // `mergeRecent` would find the same, but only after making views of both lists.
+  if (isOneWriteAfter(winner, loser)) return winner;
   const known = winner.recent;
   const recent = mergeRecent(known, loser.recent);
   return recent === known ? winner : withRecent(key, winner, recent);

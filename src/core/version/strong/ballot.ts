@@ -13,16 +13,19 @@ import type { Dot } from "../dot.ts";
 export type Ballot = string & { readonly __brand: "Ballot" };
 
 const TIMESTAMP_BYTES = 8;
-const LAST_ACTOR = "\xff".repeat(ACTOR_BYTES);
+const LAST_ACTOR = "ff".repeat(ACTOR_BYTES) as ActorId;
 export const BALLOT_BYTES = TIMESTAMP_BYTES + ACTOR_BYTES;
 /** Below every ballot: nothing was promised, or nothing accepted. */
 export const NO_BALLOT = "\0".repeat(BALLOT_BYTES) as Ballot;
 
+/** Where a ballot is assembled. Joined strings would have to be copied again by the first comparison. */
+const SCRATCH = new ByteWriter(BALLOT_BYTES);
+
 export function ballotOf({ timestamp, actor }: Dot): Ballot {
-  const writer = new ByteWriter(BALLOT_BYTES);
-  writer.u64(timestamp);
-  writer.hex(actor);
-  return readBallot(new ByteReader(writer.written()));
+  SCRATCH.clear();
+  SCRATCH.u64(timestamp);
+  SCRATCH.hex(actor);
+  return ballotAt(SCRATCH.source, 0);
 }
 
 export function dotOfBallot(ballot: Ballot): Dot {
@@ -39,40 +42,31 @@ export function timestampOfBallot(ballot: Ballot): HlcTimestamp {
 
 /** The highest ballot with this timestamp. */
 export function lastBallotAt(timestamp: HlcTimestamp): Ballot {
-  return (timestampText(timestamp) + LAST_ACTOR) as Ballot;
+  return ballotOf({ timestamp, actor: LAST_ACTOR });
 }
 
 /** The same proposer's next ballot. */
 export function ballotAfter(ballot: Ballot): Ballot {
-  return (timestampText(timestampOfBallot(ballot) + 1) + ballot.slice(TIMESTAMP_BYTES)) as Ballot;
-}
-
-/** Avoids a buffer, because every vote and every read computes a ballot. */
-function timestampText(timestamp: number): string {
-  return u32Text(Math.floor(timestamp / 2 ** 32)) + u32Text(timestamp >>> 0);
-}
-
-function u32Text(value: number): string {
-  return String.fromCharCode(
-    value >>> 24,
-    (value >>> 16) & 0xff,
-    (value >>> 8) & 0xff,
-    value & 0xff,
-  );
+  const timestamp = timestampOfBallot(ballot) + 1;
+  SCRATCH.clear();
+  SCRATCH.u64(timestamp);
+  for (let at = TIMESTAMP_BYTES; at < BALLOT_BYTES; at++) SCRATCH.u8(ballot.charCodeAt(at));
+  return ballotAt(SCRATCH.source, 0);
 }
 
 export function writeBallot(writer: ByteWriter, ballot: Ballot): void {
   writer.text(ballot);
 }
 
-/**
- * Takes a quarter of the time of `reader.text`, which matters because a `strong` write decodes about twenty ballots.
- *
- * @throws DecodeError
- */
+/** @throws DecodeError */
 export function readBallot(reader: ByteReader): Ballot {
   const { at, source } = reader;
   reader.skip(BALLOT_BYTES);
+  return ballotAt(source, at);
+}
+
+/** Takes a quarter of the time of `reader.text`, which matters because a `strong` write decodes about twenty ballots. */
+function ballotAt(source: Uint8Array, at: number): Ballot {
   const byte = (offset: number): number => source[at + offset] ?? 0;
   // oxfmt-ignore
   return String.fromCharCode(

@@ -11,8 +11,14 @@ import {
   writeBallot,
   type Ballot,
 } from "./ballot.ts";
-import { decodeLww, LwwRecord } from "../lww/lww-record.ts";
-import type { RecentWrites } from "../recent-writes.ts";
+import {
+  checkLww,
+  hasExpiryAt,
+  LwwRecord,
+  lwwTimestampAt,
+  recentEndOf,
+} from "../lww/lww-record.ts";
+import type { RecentRange, RecentWrites } from "../recent-writes.ts";
 import type { Version } from "../version.ts";
 import { FORMAT, MODE_COUNTER, MODE_INTENT, MODE_LWW, MODE_STRONG } from "../record-format.ts";
 import { assert } from "../../assert.ts";
@@ -43,8 +49,10 @@ export const STRONG_OVERHEAD_BYTES =
  *     intents   in mode 8: the locks, tickets and commit records of transactions
  *     value     a record of one version, or nothing
  *     checksum  4 bytes: CRC-32 of the record key and everything above
+ *
+ * A replica compares ballots and passes bytes on, so the value is read in place, and becomes an object only on demand.
  */
-export class StrongRecord {
+export class StrongRecord implements RecentRange {
   readonly kind = "record";
   readonly mode = "strong";
   readonly bytes: Uint8Array;
@@ -52,33 +60,61 @@ export class StrongRecord {
   readonly promised: Ballot;
   /** Ballot of the proposal that `registerValue` came with; {@link NO_BALLOT}: none was accepted. */
   readonly accepted: Ballot;
-  /**
-   * The value in the sense of Paxos: the key's version and its recent writes, encoded like an `lww` record. undefined
-   * if the key was never written.
-   */
-  readonly registerValue: LwwRecord | undefined;
   /** A counter's recent increments: an encoded `IncrementWindow`, which only proposers decode. */
   readonly window: Uint8Array | undefined;
   /** One for each transaction that uses the key. */
   readonly intents: Intents;
+  /** The offsets in `bytes` of the value, and of the count of its recent writes. Both are 0 if there is no value. */
+  readonly #valueAt: number;
+  readonly #recentAt: number;
+  #value: LwwRecord | undefined;
 
-  /** Only for the codec below: `bytes` must be the encoding of `state`. */
-  constructor(bytes: Uint8Array, state: RegisterState) {
+  /** Only for the codec below: `bytes` must be the encoding of `fields`. */
+  constructor(bytes: Uint8Array, fields: EncodedFields) {
     this.bytes = bytes;
-    this.promised = state.promised;
-    this.accepted = state.accepted;
-    this.registerValue = state.registerValue;
-    this.window = state.window;
-    this.intents = state.intents;
+    this.promised = fields.promised;
+    this.accepted = fields.accepted;
+    this.window = fields.window;
+    this.intents = fields.intents;
+    this.#valueAt = fields.valueAt;
+    this.#recentAt = fields.recentAt;
+  }
+
+  /**
+   * The value in the sense of Paxos: the key's version and its recent writes, encoded like an `lww` record. undefined
+   * if the key was never written.
+   */
+  get registerValue(): LwwRecord | undefined {
+    if (!this.hasValue) return undefined;
+    return (this.#value ??= new LwwRecord(
+      this.bytes.subarray(this.#valueAt, -CHECKSUM_BYTES),
+      this.#recentAt - this.#valueAt,
+    ));
+  }
+
+  get hasValue(): boolean {
+    return this.#valueAt !== 0;
   }
 
   /** To a read, an empty register is no record. One with an intent is not empty, even if its key was never written. */
   get isEmpty(): boolean {
-    return this.registerValue === undefined && this.intents.length === 0;
+    return !this.hasValue && this.intents.length === 0;
   }
 
   get timestamp(): HlcTimestamp {
-    return this.registerValue?.timestamp ?? NO_TIMESTAMP;
+    return this.hasValue ? lwwTimestampAt(this.bytes, this.#valueAt) : NO_TIMESTAMP;
+  }
+
+  get expires(): boolean {
+    return this.hasValue && hasExpiryAt(this.bytes, this.#valueAt);
+  }
+
+  get recentStart(): number {
+    return this.#recentAt + 1;
+  }
+
+  get recentEnd(): number {
+    return recentEndOf(this.bytes, this.#recentAt);
   }
 
   get recent(): RecentWrites {
@@ -120,6 +156,11 @@ export interface RegisterState {
   readonly intents: Intents;
 }
 
+interface EncodedFields extends Omit<RegisterState, "registerValue"> {
+  readonly valueAt: number;
+  readonly recentAt: number;
+}
+
 export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord {
   const { promised, accepted, registerValue, window = EMPTY_BYTES, intents } = state;
   assert(promised >= accepted, "a register has promised the ballot that it accepted");
@@ -127,6 +168,7 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
     registerValue === undefined || accepted !== NO_BALLOT,
     "a value comes with an accepted ballot",
   );
+  assert(registerValue?.recentAt !== 0, "a register's value has the current format");
   const mode = modeOf(window, intents);
   // `STRONG_OVERHEAD_BYTES` includes the window's length, which `MODE_STRONG` does not store.
   const extraBytes =
@@ -144,7 +186,7 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
   }
   const windowEnd = writer.length;
   writeIntents(writer, intents);
-  const valueAt = writer.length;
+  const valueAt = registerValue === undefined ? 0 : writer.length;
   if (registerValue !== undefined) writer.bytes(registerValue.bytes);
   writeChecksum(writer, key);
   // The value and the window become views of the new bytes, so that the buffers in `state` can be freed.
@@ -152,13 +194,8 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
   return new StrongRecord(bytes, {
     promised,
     accepted,
-    registerValue:
-      registerValue &&
-      new LwwRecord(
-        bytes.subarray(valueAt, -CHECKSUM_BYTES),
-        registerValue.timestamp,
-        registerValue.recentAt,
-      ),
+    valueAt,
+    recentAt: valueAt + (registerValue?.recentAt ?? 0),
     window: window.length === 0 ? undefined : bytes.subarray(windowEnd - window.length, windowEnd),
     intents,
   });
@@ -182,17 +219,30 @@ export function decodeStrong(bytes: Uint8Array, reader: ByteReader): StrongRecor
   const windowBytes = bytes[1] === MODE_STRONG ? 0 : reader.u16();
   const window = windowBytes === 0 ? undefined : reader.bytes(windowBytes);
   const intents = bytes[1] === MODE_INTENT ? readIntents(reader, decodeRegisterValue) : NO_INTENTS;
-  const registerValue = reader.ended ? undefined : decodeRegisterValue(reader.rest());
-  if (registerValue !== undefined && accepted === NO_BALLOT)
-    throw new DecodeError("value without an accepted ballot");
-  return new StrongRecord(bytes, { promised, accepted, registerValue, window, intents });
+  if (reader.ended)
+    return new StrongRecord(bytes, {
+      promised,
+      accepted,
+      window,
+      intents,
+      valueAt: 0,
+      recentAt: 0,
+    });
+  const valueAt = reader.at;
+  const recentAt = checkRegisterValue(bytes, valueAt, bytes.length - CHECKSUM_BYTES);
+  if (accepted === NO_BALLOT) throw new DecodeError("value without an accepted ballot");
+  return new StrongRecord(bytes, { promised, accepted, window, intents, valueAt, recentAt });
 }
 
-/** The record within a register. The register's checksum covers it too, so its own is not checked. */
 function decodeRegisterValue(bytes: Uint8Array): LwwRecord {
-  const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
+  return new LwwRecord(bytes, checkRegisterValue(bytes, 0, bytes.length));
+}
+
+/** Like `checkLww`, for a record within a register. The register's checksum covers it too, so its own is not checked. */
+function checkRegisterValue(bytes: Uint8Array, start: number, end: number): number {
+  const reader = new ByteReader(bytes, start, end - CHECKSUM_BYTES);
   if (reader.u8() !== FORMAT || reader.u8() !== MODE_LWW) {
     throw new NewerFormatError("unknown format or mode of the record held");
   }
-  return decodeLww(bytes, reader);
+  return checkLww(reader, FORMAT);
 }

@@ -1,6 +1,6 @@
 import type { Failure } from "../../../core/response.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
-import type { QueuedWrite } from "./commit-requests.ts";
+import { respondTo, type QueuedWrite } from "./commit-requests.ts";
 import { storedBytesOf, type KeyCommit, type Mergeable } from "./key-commit.ts";
 
 /** Records up to this size, which includes tombstones, are not charged. The check when they were queued suffices. */
@@ -42,7 +42,7 @@ export class BatchBudget {
       if (bytesWrittenBy(writer, stored) <= SMALL_BYTES_MAX) writers.push(writer);
       else {
         this.#telemetry.metrics.refused.with("diskFreeBytesMin").add();
-        writer.onResponse(NO_SPACE);
+        respondTo(writer, NO_SPACE);
       }
     }
     return writers.length > 0;

@@ -1,5 +1,6 @@
 import type { Failure } from "../../../core/response.ts";
 import type { BatchBudget } from "./batch-budget.ts";
+import { respondTo } from "./commit-requests.ts";
 import type { GcWatermark } from "./gc-watermark.ts";
 import type { KeyCommit } from "./key-commit.ts";
 import type { StoredSizes } from "./quotas/stored-sizes.ts";
@@ -93,5 +94,5 @@ export class BatchMerger {
 }
 
 function failWriters({ writers }: KeyCommit, failure: Failure): void {
-  for (const { onResponse } of writers) onResponse(failure);
+  for (const writer of writers) respondTo(writer, failure);
 }

@@ -360,7 +360,7 @@ export class ChangeLog {
 
 /** A Paxos promise or a transaction's lock creates a record for such a key. Logging that would report a delete. */
 function wasNeverWritten(record: KvRecord): boolean {
-  return record.mode === "strong" && record.registerValue === undefined;
+  return record.mode === "strong" && !record.hasValue;
 }
 
 const NO_VALUE = new Uint8Array();

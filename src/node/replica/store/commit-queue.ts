@@ -29,10 +29,10 @@ import type { ChangeLog } from "./change-log.ts";
 import {
   queuedMaintenanceOf,
   queuedWriteOf,
+  respondTo,
   type CopiedRange,
   type MaintenanceTask,
   type MetadataWrite,
-  type RegisterWrite,
   type QueuedWrite,
 } from "./commit-requests.ts";
 import { CommitReporter } from "./commit-reporter.ts";
@@ -133,8 +133,8 @@ type ProposedWrite = Pick<QueuedWrite, "record"> & Partial<Pick<QueuedWrite, "ke
  * are not cached, merges (`KeyCommit`), writes one batch with at most one fsync, and then responds to all writers. The
  * next batch accumulates meanwhile, so a single write is not delayed and a busy node shares each fsync among many.
  *
- * There are four entry points: `write` for requests from coordinators, `maintain` for background work on a record,
- * `put` for metadata, and `copy` for bulk loads. `#commit` shows the steps of a batch.
+ * There are four entry points: `enqueue` (or `write`) for requests from coordinators, `maintain` for background work on
+ * a record, `put` for metadata, and `copy` for bulk loads. `#commit` shows the steps of a batch.
  *
  * A `KeyCommit` is one key's part of a batch, and its `writers` are the queued requests for that key. A `tracked` batch
  * advances the commit position, a counter by which peers notice if this node comes back with less data than it had.
@@ -223,22 +223,34 @@ export class CommitQueue {
     return "overloaded";
   }
 
-  /** Merges a record into the stored one, or updates the key's consensus register. */
+  /** Merges a record into the stored one. */
   write(
-    write: ReplicaWrite | RegisterWrite,
+    write: ReplicaWrite,
     deadline: Instant,
     onResponse: OnResponse<"applied">,
     span?: Span,
   ): void {
     const queuedAt = this.#modules.clock.now();
-    this.#enqueue(queuedWriteOf(write, { queuedAt, deadline, onResponse, span }), write.purpose);
+    this.enqueue(
+      queuedWriteOf(write, 0, write, { queuedAt, deadline, onResponse, span }),
+      write.purpose,
+    );
+  }
+
+  /** Queues the write, or responds to it with a refusal. */
+  enqueue(write: QueuedWrite, purpose: WritePurpose | MaintenanceWrite): void {
+    if (!this.#isAdmitted(write)) return respondTo(write, NO_BUCKET);
+    const reason = this.refusalOf(write, purpose);
+    if (reason !== undefined) return respondTo(write, { kind: "refused", reason });
+    this.#waitingWrites.push(write);
+    this.#schedule();
   }
 
   /** Purges, rewrites or restores the record of one key. */
   maintain(task: MaintenanceTask): Promise<ReplicaResponse<"applied">> {
     return new Promise((resolve) => {
       const write = queuedMaintenanceOf(task, this.#modules.clock.now(), resolve);
-      this.#enqueue(write, task.kind === "restore" ? "repair" : "upkeep");
+      this.enqueue(write, task.kind === "restore" ? "repair" : "upkeep");
     });
   }
 
@@ -287,7 +299,7 @@ export class CommitQueue {
       if (this.#isAdmitted(write)) this.#waitingWrites.push(write);
       else refused.push(write);
     }
-    for (const { onResponse } of refused) onResponse(NO_BUCKET);
+    for (const write of refused) respondTo(write, NO_BUCKET);
     for (const { entries, onDone } of this.#waitingCopies.splice(0)) onDone(entries);
     return this.betweenCommits(() => Promise.resolve());
   }
@@ -316,14 +328,6 @@ export class CommitQueue {
       await this.#running;
     }
     return this.#state !== "failed" && !this.#modules.space.isFull;
-  }
-
-  #enqueue(write: QueuedWrite, purpose: WritePurpose | MaintenanceWrite): void {
-    if (!this.#isAdmitted(write)) return write.onResponse(NO_BUCKET);
-    const reason = this.refusalOf(write, purpose);
-    if (reason !== undefined) return write.onResponse({ kind: "refused", reason });
-    this.#waitingWrites.push(write);
-    this.#schedule();
   }
 
   /** Maintenance without a record is always admitted, because it purges the records of removed buckets. */
@@ -565,7 +569,7 @@ export class CommitQueue {
     if (!commit.isConfirmed || merged === undefined || quarantine.has(key)) cache.drop(key);
     else if (commit.isBulkDelete) cache.drop(key, commit.keyText);
     else if (commit.isChanged) cache.addCommitted(key, merged, commit.keyText);
-    for (const writer of commit.writers) writer.onResponse(commit.responseTo(writer));
+    for (const writer of commit.writers) respondTo(writer, commit.responseTo(writer));
   }
 
   #notifyListeners(key: RecordKey): void {
@@ -588,8 +592,8 @@ export class CommitQueue {
     const isFull = storageErrorKind(error) === "no-space";
     if (isFull) space.onDiskFull(error);
     else this.#state = "failed";
-    for (const { onResponse } of commits.flatMap(({ writers }) => writers))
-      onResponse(OUTCOME_UNKNOWN);
+    for (const writer of commits.flatMap(({ writers }) => writers))
+      respondTo(writer, OUTCOME_UNKNOWN);
     for (const { onDone } of puts) onDone(error);
     this.#refuseWaiting(isFull ? "no-space" : "stopping", error);
     if (!isFull) this.#modules.onStorageError(error);
@@ -598,7 +602,7 @@ export class CommitQueue {
   #refuseWaiting(reason: Refusal, error: unknown): void {
     const waiting = this.#waitingWrites;
     this.#waitingWrites = new WaitingWrites();
-    for (const { onResponse } of waiting.all()) onResponse({ kind: "refused", reason });
+    for (const write of waiting.all()) respondTo(write, { kind: "refused", reason });
     for (const { entries, onDone } of this.#waitingCopies.splice(0)) onDone(entries);
     for (const { onDone } of this.#takePuts()) onDone(error);
   }

@@ -1,6 +1,5 @@
 import type { Durability } from "../../../core/buckets/bucket.ts";
-import type { OnResponse } from "../../../core/response.ts";
-import type { MaintenanceWrite, WritePurpose } from "../../../core/limits/free-space.ts";
+import type { OnResponse, OnResponseAt, ReplicaResponse } from "../../../core/response.ts";
 import type { RecordKey } from "../../../core/record-key.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
 import { NO_BALLOT } from "../../../core/version/strong/ballot.ts";
@@ -27,7 +26,7 @@ export interface QueuedWrite {
   /** The record to merge. undefined if `next` alone determines the result, or if a restore found no record. */
   readonly record: KvRecord | undefined;
   /** Computes the new record from the stored one instead of merging. Used for registers and for garbage collection. */
-  readonly next?: ((stored: KvRecord | undefined) => KvRecord | undefined) | undefined;
+  next?(stored: KvRecord | undefined): KvRecord | undefined;
   /** Writes the record even if it is unchanged. */
   readonly rewrites?: boolean;
   readonly durability: Durability;
@@ -57,16 +56,23 @@ export interface QueuedWrite {
   readonly isRestore: boolean;
   readonly queuedAt: Instant;
   readonly deadline: Instant;
-  readonly onResponse: OnResponse<"applied">;
+  /** The key's index in its request, whose writes can thus share one `onResponse`. */
+  readonly at: number;
+  /** Call it through {@link respondTo}. */
+  onResponse(response: ReplicaResponse<"applied">, at: number): void;
   readonly span?: Span | undefined;
 }
 
-/** A promise or an accept for the consensus register of a key. It is always written with fsync. */
-export interface RegisterWrite extends Pick<QueuedWrite, "key" | "record"> {
-  /** Called at commit time with the stored record. Returns the record to store. */
-  readonly next: NonNullable<QueuedWrite["next"]>;
-  readonly purpose: WritePurpose | MaintenanceWrite;
+/** What the keys of one request share. */
+export interface Submission<T> {
+  readonly queuedAt: Instant;
+  readonly deadline: Instant;
+  readonly onResponse: OnResponseAt<T>;
+  /** The queue combines the keys into one commit, so only the first is traced. */
+  readonly span: Span | undefined;
 }
+
+export type WriteOptions = Omit<ReplicaWrite, "key" | "record">;
 
 /**
  * Background work on the record of one key. It is always written with fsync. A task that removes data tests its
@@ -133,36 +139,21 @@ export interface CopiedRange {
   readonly entries: readonly { readonly key: RecordKey; readonly record: KvRecord }[];
 }
 
+export function respondTo(write: QueuedWrite, response: ReplicaResponse<"applied">): void {
+  write.onResponse(response, write.at);
+}
+
 export function queuedWriteOf(
-  write: ReplicaWrite | RegisterWrite,
-  {
-    queuedAt,
-    deadline,
-    onResponse,
-    span,
-  }: Pick<QueuedWrite, "deadline" | "onResponse" | "queuedAt" | "span">,
+  { key, record }: Pick<ReplicaWrite, "key" | "record">,
+  at: number,
+  { above, durability, purpose, isCopy, isGrouped, isMirrored, correctsUpTo }: WriteOptions,
+  { queuedAt, deadline, onResponse, span }: Submission<"applied">,
 ): QueuedWrite {
-  if ("next" in write) {
-    const { key, record, next, purpose } = write;
-    return {
-      key,
-      record,
-      next,
-      isClientWrite: purpose === "client",
-      durability: "sync",
-      isRestore: false,
-      queuedAt,
-      deadline,
-      onResponse,
-      span,
-    };
-  }
-  const { above, key, record, durability, purpose, isCopy, isMirrored, correctsUpTo } = write;
   return {
     key,
     record,
     durability,
-    isGrouped: write.isGrouped,
+    isGrouped,
     isClientWrite: purpose === "client" && isMirrored !== true,
     isMirrored,
     above,
@@ -171,8 +162,9 @@ export function queuedWriteOf(
     isRestore: false,
     queuedAt,
     deadline,
+    at,
     onResponse,
-    span,
+    span: at === 0 ? span : undefined,
   };
 }
 
@@ -189,6 +181,7 @@ export function queuedMaintenanceOf(
     isRestore: false,
     queuedAt,
     deadline: Number.POSITIVE_INFINITY,
+    at: 0,
     onResponse,
   };
   switch (task.kind) {

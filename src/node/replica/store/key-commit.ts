@@ -1,5 +1,5 @@
 import { assert } from "../../../core/assert.ts";
-import type { ReplicaResponse } from "../../../core/response.ts";
+import { APPLIED, type ReplicaResponse } from "../../../core/response.ts";
 import { latin1Text } from "../../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../../core/hlc.ts";
 import { recordHash } from "../../../core/merkle/record-hash.ts";
@@ -20,7 +20,6 @@ import type { StoredSizes } from "./quotas/stored-sizes.ts";
 import { chargeOf, type Charge } from "../../../core/usage/quota.ts";
 import type { WriteHistory } from "./history/write-history.ts";
 
-const APPLIED: ReplicaResponse<"applied"> = { kind: "ok", value: "applied" };
 const DAMAGED: ReplicaResponse<"applied"> = { kind: "refused", reason: "damaged-record" };
 const FENCED: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired" };
 
@@ -134,10 +133,10 @@ export class KeyCommit {
 
   /** Applies one write to `merged`. */
   #apply(writer: QueuedWrite, fence: HlcTimestamp): void {
-    const { record, next } = writer;
-    if (next !== undefined) {
+    const { record } = writer;
+    if (writer.next !== undefined) {
       // On a quarantined key, `responseTo` refuses such a write.
-      if (!this.#wasQuarantined) this.#setMerged(next(this.merged));
+      if (!this.#wasQuarantined) this.#setMerged(writer.next(this.merged));
       return;
     }
     // A restore discards a quarantined register, because a merge could keep a value whose tombstone the others have
@@ -315,8 +314,8 @@ function replaces(merged: KvRecord | undefined, before: KvRecord): boolean {
   return merged === undefined || (merged.mode === "lww" && merged.timestamp > before.timestamp);
 }
 
-function mayRemove({ isRestore, next }: QueuedWrite): boolean {
-  return isRestore || next !== undefined;
+function mayRemove(writer: QueuedWrite): boolean {
+  return writer.isRestore || writer.next !== undefined;
 }
 
 function isSameToReaders(before: KvRecord | undefined, after: KvRecord | undefined): boolean {

@@ -3,7 +3,7 @@ import type { BucketName } from "../../../core/ids.ts";
 import { isWritable, type Mirror, type MirrorConfig } from "../../../core/mirror/mirror.ts";
 import { bucketOfRecordKey } from "../../../core/record-key.ts";
 import { sleep, type Clock } from "../../../ports/clock.ts";
-import type { QueuedWrite } from "./commit-requests.ts";
+import { respondTo, type QueuedWrite } from "./commit-requests.ts";
 
 /** Far longer than a write normally takes. A planned failover pauses writes for up to this much longer. */
 const GRACE_MS = 500;
@@ -43,14 +43,15 @@ export class MirrorGate {
   /** Responds to the refused writes, and returns the others. */
   admit(writes: readonly QueuedWrite[], { mirrors }: MirrorConfig): readonly QueuedWrite[] {
     if (mirrors === undefined) return writes;
-    return writes.filter(({ key, isClientWrite, isMaintenance, onResponse }) => {
+    return writes.filter((write) => {
+      const { key, isClientWrite, isMaintenance } = write;
       const bucket = bucketOfRecordKey(key);
       const mirror = mirrors.get(bucket);
       const isAllowed =
         isClientWrite === true
           ? isWritable(mirror) || (mirror?.phase === "demoting" && this.#graces.has(bucket))
           : isMaintenance === true || mirror?.phase !== "clearing";
-      if (!isAllowed) onResponse({ kind: "refused", reason: "read-only" });
+      if (!isAllowed) respondTo(write, { kind: "refused", reason: "read-only" });
       return isAllowed;
     });
   }

@@ -184,7 +184,7 @@ const PACKING: Packing<KnownRecord> = {
   },
 };
 
-function recordIn(known: KnownRecord): KvRecord | undefined {
+export function recordIn(known: KnownRecord): KvRecord | undefined {
   return known.kind === "full" ? known.record : known.metadata.record;
 }
 

@@ -1,5 +1,5 @@
 import type { Instant } from "../../../ports/clock.ts";
-import type { QueuedWrite } from "./commit-requests.ts";
+import { respondTo, type QueuedWrite } from "./commit-requests.ts";
 
 /** Records above this size are queued separately, so that they do not delay small ones. */
 const SMALL_RECORD_BYTES_MAX = 64 * 1024;
@@ -84,7 +84,7 @@ class WriteQueue {
       count += 1;
       this.bytes -= size;
       if (now > waiting.deadline) {
-        waiting.onResponse({ kind: "refused", reason: "expired" });
+        respondTo(waiting, { kind: "refused", reason: "expired" });
         continue;
       }
       bytes += size;

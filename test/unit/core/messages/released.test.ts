@@ -49,10 +49,12 @@ function reencoded(kind: string, message: Uint8Array, requested: Uint8Array): Ui
     case "request":
       return requestBytes(decodeRequest(message));
     case "digest":
-      return encoded((writer) => encodeDigestResponse(writer, decodeDigestResponse(message)));
+      return encoded((writer) =>
+        encodeDigestResponse(writer, decodeDigestResponse(new ByteReader(message))),
+      );
     case "learn":
       return encoded((writer) =>
-        encodeTimestampQueryResponse(writer, decodeTimestampQueryResponse(message)),
+        encodeTimestampQueryResponse(writer, decodeTimestampQueryResponse(new ByteReader(message))),
       );
     case "list": {
       const list = decodeList(new ByteReader(requested), "all");
@@ -60,14 +62,20 @@ function reencoded(kind: string, message: Uint8Array, requested: Uint8Array): Ui
     }
     case "mint":
       return encoded((writer) =>
-        encodeSequencerResponse(writer, decodeSequencerResponse(message, key())),
+        encodeSequencerResponse(writer, decodeSequencerResponse(new ByteReader(message), key())),
       );
     case "read":
-      return encoded((writer) => encodeReadResponse(writer, decodeReadResponse(message, key())));
+      return encoded((writer) =>
+        encodeReadResponse(writer, decodeReadResponse(new ByteReader(message), key())),
+      );
     case "vote":
-      return encoded((writer) => encodeVoteResponse(writer, decodeVoteResponse(message, key())));
+      return encoded((writer) =>
+        encodeVoteResponse(writer, decodeVoteResponse(new ByteReader(message), key())),
+      );
     case "write":
-      return encoded((writer) => encodeWriteResponse(writer, decodeWriteResponse(message)));
+      return encoded((writer) =>
+        encodeWriteResponse(writer, decodeWriteResponse(new ByteReader(message))),
+      );
     default:
       throw new Error(`unknown kind ${kind}`);
   }

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { ByteReader } from "../../../../src/core/encoding/codec.ts";
 import { UNKNOWN_REASONS, REFUSALS, type ReplicaResponse } from "../../../../src/core/response.ts";
 import { hex } from "../../../../src/core/encoding/bytes.ts";
 import {
@@ -31,7 +32,7 @@ describe("replica responses", () => {
     forAll([recordKeys, records, timestamp], (fallbackKey, sample, clock) => {
       const key = sample?.key ?? fallbackKey;
       const payload = encoded((w) => encodeReadResponse(w, readOf(sample?.record, clock)));
-      const decoded = decodeReadResponse(payload, key);
+      const decoded = decodeReadResponse(new ByteReader(payload), key);
       if (decoded.kind !== "ok") throw new Error("expected a successful response");
       const { record } = decoded.value;
       expect(record && hex(record.bytes)).toBe(sample && hex(sample.record.bytes));
@@ -40,21 +41,21 @@ describe("replica responses", () => {
     const [key] = fc.sample(recordKeys, 1);
     for (const failure of FAILURES) {
       const payload = encoded((w) => encodeReadResponse(w, failure));
-      expect(key && decodeReadResponse(payload, key)).toEqual(failure);
+      expect(key && decodeReadResponse(new ByteReader(payload), key)).toEqual(failure);
     }
   });
 
   test("a digest response round-trips with a record, no record or any failure", () => {
     forAll([records, timestamp], (sample, clock) => {
       const response = { kind: "ok", value: { digest: digestOf(sample?.record), clock } } as const;
-      expect(decodeDigestResponse(encoded((w) => encodeDigestResponse(w, response)))).toEqual(
-        response,
-      );
+      expect(
+        decodeDigestResponse(new ByteReader(encoded((w) => encodeDigestResponse(w, response)))),
+      ).toEqual(response);
     });
     for (const failure of FAILURES) {
-      expect(decodeDigestResponse(encoded((w) => encodeDigestResponse(w, failure)))).toEqual(
-        failure,
-      );
+      expect(
+        decodeDigestResponse(new ByteReader(encoded((w) => encodeDigestResponse(w, failure)))),
+      ).toEqual(failure);
     }
   });
 
@@ -62,29 +63,33 @@ describe("replica responses", () => {
     forAll([queryResult], (value) => {
       const response: ReplicaResponse<TimestampQueryResponse> = { kind: "ok", value };
       expect(
-        decodeTimestampQueryResponse(encoded((w) => encodeTimestampQueryResponse(w, response))),
+        decodeTimestampQueryResponse(
+          new ByteReader(encoded((w) => encodeTimestampQueryResponse(w, response))),
+        ),
       ).toEqual(response);
     });
     for (const failure of FAILURES) {
       expect(
-        decodeTimestampQueryResponse(encoded((w) => encodeTimestampQueryResponse(w, failure))),
+        decodeTimestampQueryResponse(
+          new ByteReader(encoded((w) => encodeTimestampQueryResponse(w, failure))),
+        ),
       ).toEqual(failure);
     }
   });
 
   test("a write response round-trips with success or any failure", () => {
     for (const response of [{ kind: "ok", value: "applied" } as const, ...FAILURES]) {
-      expect(decodeWriteResponse(encoded((w) => encodeWriteResponse(w, response)))).toEqual(
-        response,
-      );
+      expect(
+        decodeWriteResponse(new ByteReader(encoded((w) => encodeWriteResponse(w, response)))),
+      ).toEqual(response);
     }
   });
 
   test("a failure has the same encoding regardless of the kind of request", () => {
     for (const failure of FAILURES) {
       const payload = encoded((w) => encodeFailure(w, failure));
-      expect(decodeTimestampQueryResponse(payload)).toEqual(failure);
-      expect(decodeWriteResponse(payload)).toEqual(failure);
+      expect(decodeTimestampQueryResponse(new ByteReader(payload))).toEqual(failure);
+      expect(decodeWriteResponse(new ByteReader(payload))).toEqual(failure);
     }
   });
 
@@ -93,7 +98,7 @@ describe("replica responses", () => {
       fc.pre(hex(other) !== hex(key));
       const payload = encoded((w) => encodeReadResponse(w, readOf(record)));
       // `tryDecode` returns undefined on a DecodeError.
-      expect(tryDecode(() => decodeReadResponse(payload, other))).toBeUndefined();
+      expect(tryDecode(() => decodeReadResponse(new ByteReader(payload), other))).toBeUndefined();
     });
   });
 
@@ -109,7 +114,9 @@ describe("replica responses", () => {
           [absent, undefined],
         ] as const) {
           for (const bit of bitsOf(original)) {
-            const decoded = tryDecode(() => decodeReadResponse(withBitFlipped(original, bit), key));
+            const decoded = tryDecode(() =>
+              decodeReadResponse(new ByteReader(withBitFlipped(original, bit)), key),
+            );
             if (decoded?.kind !== "ok") continue;
             const found = decoded.value.record;
             expect(found && hex(found.bytes)).toBe(expected);
@@ -123,7 +130,9 @@ describe("replica responses", () => {
   test("a write acknowledgement with one bit flipped is rejected", () => {
     const payload = encoded((w) => encodeWriteResponse(w, { kind: "ok", value: "applied" }));
     for (const bit of bitsOf(payload)) {
-      expect(tryDecode(() => decodeWriteResponse(withBitFlipped(payload, bit)))).toBeUndefined();
+      expect(
+        tryDecode(() => decodeWriteResponse(new ByteReader(withBitFlipped(payload, bit)))),
+      ).toBeUndefined();
     }
   });
 
@@ -131,7 +140,9 @@ describe("replica responses", () => {
     for (const failure of FAILURES) {
       const payload = encoded((w) => encodeWriteResponse(w, failure));
       for (const bit of bitsOf(payload)) {
-        const decoded = tryDecode(() => decodeWriteResponse(withBitFlipped(payload, bit)));
+        const decoded = tryDecode(() =>
+          decodeWriteResponse(new ByteReader(withBitFlipped(payload, bit))),
+        );
         expect(decoded?.kind).not.toBe("ok");
       }
     }
@@ -144,7 +155,7 @@ describe("replica responses", () => {
     ];
     for (const payload of responses) {
       const longer = Uint8Array.from([...payload, 0]);
-      expect(tryDecode(() => decodeWriteResponse(longer))).toBeUndefined();
+      expect(tryDecode(() => decodeWriteResponse(new ByteReader(longer)))).toBeUndefined();
     }
   });
 
@@ -156,10 +167,10 @@ describe("replica responses", () => {
         const query = encoded((w) => encodeTimestampQueryResponse(w, { kind: "ok", value }));
         const accepted = [
           ...truncationsOf(read).filter((truncated) =>
-            tryDecode(() => decodeReadResponse(truncated, key)),
+            tryDecode(() => decodeReadResponse(new ByteReader(truncated), key)),
           ),
           ...truncationsOf(query).filter((truncated) =>
-            tryDecode(() => decodeTimestampQueryResponse(truncated)),
+            tryDecode(() => decodeTimestampQueryResponse(new ByteReader(truncated))),
           ),
         ];
         expect(accepted).toEqual([]);
@@ -181,9 +192,9 @@ describe("replica responses", () => {
         const reason = [undefined, REFUSALS, UNKNOWN_REASONS][kind ?? 0]?.[index];
         const failure = payload.byteLength === 2 ? reason : undefined;
         for (const decoded of [
-          tryDecode(() => decodeReadResponse(payload, key)),
-          tryDecode(() => decodeTimestampQueryResponse(payload)),
-          tryDecode(() => decodeWriteResponse(payload)),
+          tryDecode(() => decodeReadResponse(new ByteReader(payload), key)),
+          tryDecode(() => decodeTimestampQueryResponse(new ByteReader(payload))),
+          tryDecode(() => decodeWriteResponse(new ByteReader(payload))),
         ]) {
           const found = decoded?.kind === "ok" ? undefined : decoded?.reason;
           expect(found).toBe(failure);

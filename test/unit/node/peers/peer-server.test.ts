@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 import { hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { ByteWriter, DecodeError } from "../../../../src/core/encoding/codec.ts";
+import { ByteReader, ByteWriter, DecodeError } from "../../../../src/core/encoding/codec.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import type { NodeInfo } from "../../../../src/core/releases/features.ts";
 import { timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";
@@ -357,13 +357,16 @@ describe("a valid request from a peer", () => {
     // A read, a timestamp query and a write. Only the query's response is deferred.
     for (const request of REQUESTS.slice(0, 3)) handle(encoded(request));
     const [read, write] = responses;
-    expect(decodeReadResponse(read ?? utf8(""), KEY)).toMatchObject({
+    expect(decodeReadResponse(new ByteReader(read ?? utf8("")), KEY)).toMatchObject({
       kind: "ok",
       value: { record: { timestamp: WRITE.record.timestamp }, clock: READ.clock },
     });
-    expect(decodeWriteResponse(write ?? utf8(""))).toEqual({ kind: "ok", value: "applied" });
+    expect(decodeWriteResponse(new ByteReader(write ?? utf8("")))).toEqual({
+      kind: "ok",
+      value: "applied",
+    });
     for (const respond of later) respond();
-    expect(decodeTimestampQueryResponse(responses[2] ?? utf8(""))).toEqual({
+    expect(decodeTimestampQueryResponse(new ByteReader(responses[2] ?? utf8("")))).toEqual({
       kind: "ok",
       value: TIMESTAMP_RESPONSE,
     });
@@ -386,7 +389,7 @@ describe("a valid request from a peer", () => {
       list: fail,
     });
     for (const request of REQUESTS) handle(encoded(request));
-    expect(responses.map((response) => decodeWriteResponse(response))).toEqual(
+    expect(responses.map((response) => decodeWriteResponse(new ByteReader(response)))).toEqual(
       REQUESTS.map(() => failure),
     );
   });
@@ -399,7 +402,7 @@ test.each(["newer-record", "newer-message"] as const)(
       read: (_key, _deadline, onResponse) => onResponse({ kind: "refused", reason }),
     });
     handle(encoded({ kind: "read", key: KEY }));
-    expect(responses.map((response) => decodeWriteResponse(response))).toEqual([
+    expect(responses.map((response) => decodeWriteResponse(new ByteReader(response)))).toEqual([
       { kind: "refused", reason },
     ]);
   },
@@ -467,7 +470,7 @@ describe("an invalid request from a peer", () => {
       const { handle, responses, calls } = setUp();
       for (let length = 0; length < intact.byteLength; length++) handle(intact.slice(0, length));
       expect(calls).toEqual([]);
-      expect(responses.map((response) => decodeWriteResponse(response))).toEqual(
+      expect(responses.map((response) => decodeWriteResponse(new ByteReader(response)))).toEqual(
         Array.from({ length: intact.byteLength }, () => damaged),
       );
     },
@@ -479,7 +482,9 @@ describe("an invalid request from a peer", () => {
       const { handle, responses, calls } = setUp();
       handle(Buffer.concat([encoded(request), Buffer.of(0)]));
       expect(calls).toEqual([]);
-      expect(responses.map((response) => decodeWriteResponse(response))).toEqual([damaged]);
+      expect(responses.map((response) => decodeWriteResponse(new ByteReader(response)))).toEqual([
+        damaged,
+      ]);
     },
   );
 
@@ -508,7 +513,7 @@ describe("an invalid request from a peer", () => {
     const { handle, responses, calls } = setUp();
     handle(payload);
     expect(calls).toEqual([]);
-    expect(decodeReadResponse(responses[0] ?? utf8(""), KEY)).toEqual({
+    expect(decodeReadResponse(new ByteReader(responses[0] ?? utf8("")), KEY)).toEqual({
       kind: "refused",
       reason: "newer-message",
     });
@@ -531,7 +536,10 @@ describe("an invalid request from a peer", () => {
       handle(payload, NEWER_PEER);
       expect(calls).toEqual([]);
       const newer = { kind: "refused", reason: "newer-message" };
-      expect(responses.map((response) => decodeWriteResponse(response))).toEqual([newer, newer]);
+      expect(responses.map((response) => decodeWriteResponse(new ByteReader(response)))).toEqual([
+        newer,
+        newer,
+      ]);
       expect(telemetry.lines).toMatchObject([{ level: "warn", fields: { release: "9.0.0" } }]);
     }
   });
@@ -542,7 +550,7 @@ describe("an invalid request from a peer", () => {
     const epoch = { number, hash: (hash ^ 1) >>> 0 };
     for (const request of REQUESTS) handle(encoded(request, { epoch }));
     expect(calls).toEqual([]);
-    expect(responses.map((response) => decodeWriteResponse(response))).toEqual(
+    expect(responses.map((response) => decodeWriteResponse(new ByteReader(response)))).toEqual(
       responses.map(() => ({ kind: "refused", reason: "epoch-mismatch" })),
     );
     expect(responses).toHaveLength(REQUESTS.length);

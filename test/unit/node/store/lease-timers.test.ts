@@ -4,6 +4,7 @@
 // undefined if the wall clock has to decide.
 
 import { expect, test } from "vitest";
+import { ByteReader } from "../../../../src/core/encoding/codec.ts";
 import { EMPTY_BYTES, hex } from "../../../../src/core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";
@@ -149,7 +150,9 @@ test("a version with a lease has a stable encoding on disk and in a Paxos promis
   const message = encoded((writer) => encodeVoteResponse(writer, { kind: "ok", value: vote }));
   // A tag byte, the remaining lease time rounded up to 255 ms (ff), and the record.
   expect(hex(message)).toBe(`0600000000000000ff${hex(record.bytes)}`);
-  expect(decodeVoteResponse(message, KEY)).toMatchObject({ value: { leaseLeftMs: 255 } });
+  expect(decodeVoteResponse(new ByteReader(message), KEY)).toMatchObject({
+    value: { leaseLeftMs: 255 },
+  });
 });
 
 test("released long locks do not evict the timer of a held one", async () => {

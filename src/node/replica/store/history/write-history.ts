@@ -12,13 +12,20 @@ import { msOfTimestamp, timestampOfMs, type HlcTimestamp } from "../../../../cor
 import { PARTITION_COUNT } from "../../../../core/partition.ts";
 import { partitionOfRecordKey, type RecordKey } from "../../../../core/record-key.ts";
 import {
-  evictionsOf,
+  areConsecutive,
+  contentHashAt,
   findRecent,
+  firstEvicted,
   hasEvicted,
   isFull,
   completeAbove,
+  ID_HASH_AT,
+  rangeOf,
+  RECENT_ENTRY_BYTES,
   RECENT_MS,
+  timestampAt,
   type PastWrite,
+  type RecentRange,
   type RecentWrites,
 } from "../../../../core/version/recent-writes.ts";
 import type { KvRecord } from "../../../../core/version/record.ts";
@@ -164,7 +171,7 @@ export class WriteHistory implements EvictedWrites {
   /** Called when a commit replaces a stored record. */
   noteReplaced(key: RecordKey, before: KvRecord | undefined, after: KvRecord | undefined): void {
     if (before === undefined || after === undefined || before === after) return;
-    this.noteEvicted(key, before.recent, after.recent);
+    this.#addEvicted(key, recentIn(before), recentIn(after), "visible");
     // Only a counter has a `window`, the list of its recent increments.
     if (before.mode === "strong" && after.mode === "strong" && before.window && after.window)
       this.noteEvictedIncrements(key, before.window, after.window);
@@ -177,24 +184,21 @@ export class WriteHistory implements EvictedWrites {
    */
   noteArrived(key: RecordKey, arrived: KvRecord, merged: KvRecord | undefined): void {
     if (merged === undefined) return;
-    // An id that is still hidden is moved to this batch, because its earlier batch may have failed.
-    const hide = (id: KeyedId, isNew: boolean): void => {
-      if (isNew || this.#hiddenIds.has(textOf(id)))
-        this.#hiddenIds.set(textOf(id), this.#batchNumber);
-    };
-    if (arrived !== merged) this.#addEvicted(key, arrived.recent, merged.recent, hide);
-    if (arrived.mode === "siblings") this.#addUnlistedSiblings(key, arrived, hide);
+    if (arrived !== merged) this.#addEvicted(key, recentIn(arrived), recentIn(merged), "hidden");
+    if (arrived.mode === "siblings") this.#addUnlistedSiblings(key, arrived);
+  }
+
+  /** An id that is still hidden is moved to this batch, because its earlier batch may have failed. */
+  #hide(id: KeyedId, isNew: boolean): void {
+    if (isNew || this.#hiddenIds.has(textOf(id)))
+      this.#hiddenIds.set(textOf(id), this.#batchNumber);
   }
 
   /**
    * Adds the ids of old siblings that the incoming record still holds, but no longer lists among its last 16 writes.
    * This replica may never have had them in a list, so no eviction would add them.
    */
-  #addUnlistedSiblings(
-    key: RecordKey,
-    { entries, recent }: SiblingsRecord,
-    onNoted: (id: KeyedId, isNew: boolean) => void,
-  ): void {
+  #addUnlistedSiblings(key: RecordKey, { entries, recent }: SiblingsRecord): void {
     for (const { siblings } of entries) {
       for (const sibling of siblings) {
         const { timestamp } = sibling;
@@ -210,7 +214,7 @@ export class WriteHistory implements EvictedWrites {
             { timestamp, tag: unlistedHashOf(version), flag: false },
             this.#now(),
           );
-        onNoted(id, isNew);
+        this.#hide(id, isNew);
       }
     }
   }
@@ -223,32 +227,39 @@ export class WriteHistory implements EvictedWrites {
 
   /** Also called by a Paxos proposer, whose next proposal may need the ids before the local replica has committed. */
   noteEvicted(key: RecordKey, before: RecentWrites, after: RecentWrites): void {
-    this.#addEvicted(key, before, after);
+    this.#addEvicted(key, rangeOf(before), rangeOf(after), "visible");
   }
 
   /**
-   * Adds the ids that `before` lists and `after` has evicted. `onEvicted` is told whether each id was new to the table.
+   * Adds the ids that `before` lists and `after` has evicted. `noteArrived` explains why some are `hidden`.
    *
    * For a `strong` key, `before` may be a Paxos proposal that this replica accepted and that was then abandoned. So the
    * ids are flagged as decided only if the two lists overlap enough to prove that `after` was built on `before`.
    */
   #addEvicted(
     key: RecordKey,
-    before: RecentWrites,
-    after: RecentWrites,
-    onEvicted?: (id: KeyedId, isNew: boolean) => void,
+    before: RecentRange,
+    after: RecentRange,
+    visibility: "visible" | "hidden",
   ): void {
-    const evictions = evictionsOf(before, after);
-    if (evictions === undefined) return;
+    const { bytes, recentEnd } = before;
+    const evictedAt = firstEvicted(before, after);
+    if (evictedAt === recentEnd) return;
     const agedUpTo = this.#agedUpTo();
-    const isDecided = evictions.areConsecutive;
-    for (const { idAt, timestamp, contentHash } of evictions.writes) {
+    const isDecided = areConsecutive(before, after, evictedAt);
+    for (let at = evictedAt; at < recentEnd; at += RECENT_ENTRY_BYTES) {
+      const timestamp = timestampAt(bytes, at);
       // The writes are sorted newest first, so the remaining ones are too old as well.
       if (timestamp <= agedUpTo) return;
-      const id = this.#scopedToGeneration(key, keyedIdAt(key, before, idAt));
+      const id = this.#scopedToGeneration(key, keyedIdAt(key, bytes, at + ID_HASH_AT));
       const isNew = this.#isNew(id, timestamp, isDecided);
-      if (isNew) this.#table.add(id, { timestamp, tag: contentHash, flag: isDecided }, this.#now());
-      onEvicted?.(id, isNew);
+      if (isNew)
+        this.#table.add(
+          id,
+          { timestamp, tag: contentHashAt(bytes, at), flag: isDecided },
+          this.#now(),
+        );
+      if (visibility === "hidden") this.#hide(id, isNew);
     }
   }
 
@@ -362,6 +373,10 @@ export class WriteHistory implements EvictedWrites {
   #now(): number {
     return awakeNow(this.#modules.clock) + this.#timeOffsetMs;
   }
+}
+
+function recentIn(record: KvRecord): RecentRange {
+  return record.mode === "siblings" ? rangeOf(record.recent) : record;
 }
 
 function textOf({ high, low }: KeyedId): string {

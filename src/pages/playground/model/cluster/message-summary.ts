@@ -1,3 +1,4 @@
+import { ByteReader } from "../../../../core/encoding/codec.ts";
 import type { ReplicaResponse } from "../../../../core/response.ts";
 import {
   decodeDigestResponse,
@@ -87,19 +88,19 @@ function responseOf(
   // oxlint-disable-next-line typescript/switch-exhaustiveness-check -- only single-key requests are shown
   switch (kind) {
     case "read":
-      return decodeReadResponse(payload, ADDRESS);
+      return decodeReadResponse(new ByteReader(payload), ADDRESS);
     case "digest":
-      return decodeDigestResponse(payload);
+      return decodeDigestResponse(new ByteReader(payload));
     case "timestamp":
-      return decodeTimestampQueryResponse(payload);
+      return decodeTimestampQueryResponse(new ByteReader(payload));
     case "write":
     case "repair":
-      return decodeWriteResponse(payload);
+      return decodeWriteResponse(new ByteReader(payload));
     case "promise":
     case "accept":
-      return decodeVoteResponse(payload, ADDRESS);
+      return decodeVoteResponse(new ByteReader(payload), ADDRESS);
     case "forward":
-      return decodeSequencerResponse(payload, ADDRESS);
+      return decodeSequencerResponse(new ByteReader(payload), ADDRESS);
     default:
       return undefined;
   }
