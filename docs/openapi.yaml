@@ -4585,6 +4585,10 @@ components:
                 expiresAt: { type: string }
                 expiresInMs: { type: integer }
                 trusted: { type: boolean }
+            loaded:
+              description: Fingerprints of the secrets and certificates in use, for `kv rotate`. Only operators get it.
+              type: object
+              additionalProperties: true
         quorumRepairs:
           description: This member's repairs after changes of W.
           type: array

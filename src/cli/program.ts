@@ -15,6 +15,7 @@ import { addGet } from "./commands/values/get.ts";
 import { addImport } from "./commands/import.ts";
 import { addIncr } from "./commands/values/incr.ts";
 import { addInstall } from "./commands/provision/install.ts";
+import { addRotate } from "./commands/provision/rotate.ts";
 import { addTxn } from "./commands/values/txn.ts";
 import { addKeyCommands } from "./commands/key/key.ts";
 import { addDiscover } from "./commands/leases/discover.ts";
@@ -142,7 +143,16 @@ const GROUPS = [
   ],
   [
     "Nodes:",
-    [addDev, addInit, addInstall, addServe, addCertCommands, addUserCommands, addProxyConfig],
+    [
+      addDev,
+      addInit,
+      addInstall,
+      addServe,
+      addCertCommands,
+      addRotate,
+      addUserCommands,
+      addProxyConfig,
+    ],
   ],
   ["Tests:", [addTestCommands, addCheck]],
   ["This program:", [addConfigCommands, addProfileCommands, addCompletion, addVersion]],

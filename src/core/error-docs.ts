@@ -297,7 +297,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "certificate-untrusted": {
     title: "The endpoint's certificate is not trusted",
-    doc: "The client closed the connection before sending the request. Pass the CA that signed the nodes' certificates with `--ca` (`KV_CA`). If the detail mentions the host name or a date, the node needs a new certificate for the host name used in `--endpoints`.",
+    doc: "The client closed the connection before sending the request. Pass the CA that signed the nodes' certificates with `--ca` (`KV_CA`). If the detail mentions the host name or a date, the node needs a new certificate: `kv cert renew DIR` renews it, and `kv init DIR --replace ID --names HOST` adds a name.",
   },
   "answer-invalid": {
     title: "The response is invalid",

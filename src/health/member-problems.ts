@@ -110,6 +110,8 @@ function connectionRemedy(
   { isRunning }: { readonly isRunning: boolean },
 ): string {
   const [{ to }] = views;
+  if (views.some(({ reason }) => /certificate/i.test(reason ?? "")))
+    return "A certificate is rejected: `kv cert show DIR` says which, and how to fix it. Without bundles, correct --tls-cert or --tls-ca.";
   const check = `check that its peer port can be reached from ${sources(views)} and that all of them have the same secret, cluster id and peer list.`;
   return isRunning
     ? `${to} is running: ${check}`

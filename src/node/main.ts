@@ -18,7 +18,7 @@ import { CoordinatorNode, ephemeralNodeId } from "./wiring/coordinator-node.ts";
 import { drain } from "./wiring/drain.ts";
 import { suspendAwareClock } from "./io/suspend-aware-clock.ts";
 import { Certificates } from "./io/certificates.ts";
-import { watchCredentials } from "./io/credential-watch.ts";
+import { watchCredentials, type BundleOptions } from "./io/credential-watch.ts";
 import { Diagnostics } from "./io/debug/diagnostics.ts";
 import { Console } from "./http/console/console.ts";
 import { ownReport } from "./http/response/node-report.ts";
@@ -38,7 +38,7 @@ import { showLevelStats } from "./io/level/level-stats.ts";
 import { AppliedFiles, type WatchedFilesModules } from "./io/files/watched-files.ts";
 import { closeInheritedDatabaseFiles, connectionsWithin } from "./io/files/open-files.ts";
 import { HttpMirrorLink } from "./io/mirror/http-mirror-link.ts";
-import { openSecret } from "./io/open-secret.ts";
+import { openSecret } from "./io/files/open-secret.ts";
 import { redialledWithinMs } from "./io/peer/peer-link.ts";
 import { PeerTransport } from "./io/peer/peer-transport.ts";
 import { processView } from "./io/process-view.ts";
@@ -118,7 +118,7 @@ interface OpenedNode {
  * @throws KvError when the node must not start
  */
 export async function startNode(
-  input: Config,
+  input: Config & BundleOptions,
   dev: DevNodes = NO_DEV,
   mainFile = "",
   stopping?: AbortSignal,
@@ -607,11 +607,13 @@ function transportOf(
 
 /** @returns undefined if the node does not use TLS. */
 async function certificatesOf(
-  { tlsCert, tlsKey, tlsCa, mirrorClientCa }: Config,
+  { id, peers, tlsCert, tlsKey, tlsCa, mirrorClientCa }: Config,
   modules: WatchedFilesModules,
 ): Promise<Certificates | undefined> {
   if (tlsCert === undefined || tlsKey === undefined) return undefined;
-  return Certificates.open({ tlsCert, tlsKey, tlsCa, mirrorClientCa }, modules);
+  const host = peers.find((peer) => peer.id === id)?.address.host;
+  const asPeer = peers.some((peer) => peer.id !== id) ? { host } : undefined;
+  return Certificates.open({ asPeer, tlsCert, tlsKey, tlsCa, mirrorClientCa }, modules);
 }
 
 interface Deferred {

@@ -1,12 +1,15 @@
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { copyFile, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { flagOf } from "../../src/core/config/config.ts";
 import { Certificates } from "../../src/node/io/certificates.ts";
 import { systemClock } from "../../src/node/io/system-clock.ts";
 import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
 import { AppliedFiles } from "../../src/node/io/files/watched-files.ts";
-import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
+import {
+  CertificateAuthority,
+  type IssuedCertificate,
+} from "../support/processes/certificate-authority.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";
 import { run } from "../support/processes/run.ts";
 import { needs } from "../support/needs.ts";
@@ -88,6 +91,40 @@ describe.skipIf(!needs("openssl"))("certificate files", () => {
     const cert = run("openssl", "x509", "-in", files.tlsCert, "-key", files.tlsKey, "-days", "0");
     expect(() => appliedFiles.set("certificates", { ...valid, cert })).toThrow("has expired");
     expect(certificates.credentials).toBe(valid);
+  });
+
+  test("a reload keeps the certificate if peers would reject the new one", async () => {
+    const [tlsCert, tlsKey] = [join(folder, "own.pem"), join(folder, "own.key")];
+    const ca = CertificateAuthority.create(folder, "reloaded");
+    const offer = async ({ cert, key }: IssuedCertificate): Promise<void> => {
+      await copyFile(cert, tlsCert);
+      await copyFile(key, tlsKey);
+    };
+    await offer(ca.issue("IP:127.0.0.1"));
+    const appliedFiles = new AppliedFiles();
+    const certificates = await Certificates.open(
+      { asPeer: { host: "127.0.0.1" }, tlsCert, tlsKey, tlsCa: ca.ca },
+      { appliedFiles, clock: systemClock, telemetry: new RecordingTelemetry() },
+    );
+    const valid = certificates.credentials;
+    certificates.watch();
+    onTestFinished(() => certificates.close());
+    const reason = () => appliedFiles.checks[0]?.().unusable[0]?.reason ?? "";
+    await offer(ca.issue("IP:127.0.0.2"));
+    await expect.poll(reason, { timeout: 20_000 }).toMatch(/is not for 127.0.0.1.*kv cert renew/);
+    await offer({ cert: files.tlsCert, key: files.tlsKey });
+    await expect.poll(reason, { timeout: 20_000 }).toContain("fails a TLS handshake");
+    expect(certificates.credentials).toBe(valid);
+  });
+
+  test("a reload does not replace the certificate with one that is not valid yet", async () => {
+    const appliedFiles = new AppliedFiles();
+    const modules = { appliedFiles, clock: systemClock, telemetry: new RecordingTelemetry() };
+    const valid = (await Certificates.open(files, modules)).credentials;
+    const wallMs = vi.spyOn(systemClock, "wallMs").mockReturnValue(Date.now() - 86_400_000);
+    onTestFinished(() => wallMs.mockRestore());
+    const renewed = { ...valid, cert: `${valid.cert}\n` };
+    expect(() => appliedFiles.set("certificates", renewed)).toThrow("is not valid before");
   });
 
   test("a CA file may bundle several certificates, but is rejected if one is corrupt", async () => {

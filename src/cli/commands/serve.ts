@@ -1,4 +1,5 @@
 import { rm, writeFile } from "node:fs/promises";
+import { resolve } from "node:path";
 import process from "node:process";
 import { Option } from "commander";
 import type { OptionTexts } from "../../core/config/parse-config.ts";
@@ -8,7 +9,7 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import { readText } from "../files/read-text.ts";
 import type { KvCommand } from "../kv-command.ts";
-import { bundleOptions } from "../provision/bundle.ts";
+import { bundleOptions, FORMER_SECRET_FILE } from "../provision/bundle.ts";
 import { addOptionTable, parseConfigFile, parseServeOptions } from "../serve-options.ts";
 import type { Shell } from "../shell.ts";
 
@@ -41,7 +42,13 @@ export function addServe(program: KvCommand, shell: Shell): void {
       const { startNode } = await import("../../node/main.ts");
       // An IPC channel means that a parent started this process: `kv dev`, or an unrelated program.
       const dev = process.channel === undefined ? undefined : new DevParent();
-      const node = await startNode(config, dev, shell.mainFile, shell.signal);
+      const bundleFormerFile = bundle && resolve(bundle, FORMER_SECRET_FILE);
+      const node = await startNode(
+        { ...config, bundleFormerFile },
+        dev,
+        shell.mainFile,
+        shell.signal,
+      );
       const { pidFile } = config;
       // Written only after a successful start: until then, the file might belong to another process.
       if (pidFile !== undefined) await writePidFile(pidFile, node);

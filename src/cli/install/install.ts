@@ -42,7 +42,7 @@ const REQUIRED_CHECKS = [
 const SKIPPABLE_CHECKS = [
   { name: "address", check: checkAddress, when: "Behind NAT" },
   { name: "clock", check: checkClock, when: "If something else sets the clock" },
-  { name: "certificate", check: checkRenewal, when: "To replace the certificate anyway" },
+  { name: "certificate", check: checkRenewal, when: "To install the bundle anyway" },
   { name: "secret", check: checkSecret, when: "To replace the secret anyway" },
 ];
 

@@ -4,10 +4,10 @@ import type { Config } from "../../core/config/config.ts";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
-import { bundleOptions, readBundle, type Bundle } from "../provision/bundle.ts";
+import { bundleOptions, KEY_PAIR, readBundle, type Bundle } from "../provision/bundle.ts";
 import { parseServeOptions } from "../serve-options.ts";
 import type { Account, Machine } from "./machine.ts";
-import { DATA_DEFAULT, dataOfUnit, ENV_FILE, SERVICE, UNIT_FILE } from "./unit.ts";
+import { CONFIG_FOLDER, DATA_DEFAULT, dataOfUnit, ENV_FILE, SERVICE, UNIT_FILE } from "./unit.ts";
 
 const SYSTEM_PATH = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/bin"];
 const PROPERTIES = "ActiveState,FragmentPath,InvocationID,NeedDaemonReload,UnitFileState";
@@ -19,6 +19,8 @@ export interface Installation {
   readonly machine: Machine;
   /** The bundle's directory. */
   readonly source: string;
+  /** Where the certificate and key come from: the installed ones stay if the bundle has none. */
+  readonly keyPairFolder: string;
   readonly bundle: Bundle;
   /** The bundle's options, overridden by quorate.env. */
   readonly config: Config;
@@ -40,7 +42,10 @@ export async function inspect(
   { source, data }: { readonly source: string; readonly data?: string | undefined },
   machine: Machine,
 ): Promise<Installation> {
-  const bundle = await readBundle(source);
+  const hasKeyPair = (folder: string): boolean =>
+    KEY_PAIR.some((name) => textOf(folder, name) !== undefined);
+  const keyPairFolder = [source, join(machine.root, CONFIG_FOLDER)].find(hasKeyPair) ?? source;
+  const bundle = await readBundle(source, keyPairFolder);
   if (bundle.role === "coordinator" && data !== undefined) {
     throw new CliError(
       EXIT.usage,
@@ -54,6 +59,7 @@ export async function inspect(
   return {
     machine,
     source,
+    keyPairFolder,
     bundle,
     config: parseServeOptions({ flags: new Map(), env, file }),
     data: bundle.role === "member" ? (data ?? installedData ?? DATA_DEFAULT) : undefined,
@@ -93,7 +99,7 @@ export function ifPresent<T>(path: string, read: (path: string) => T): T | undef
   }
 }
 
-function variablesOf(text: string): Variables {
+export function variablesOf(text: string): Variables {
   const lines = [...text.matchAll(/^[ \t]*(\w+)[ \t]*=[ \t]*(["']?)(.*?)\2[ \t]*$/gm)];
   return Object.fromEntries(lines.map(([, name = "", , value]) => [name, value]));
 }

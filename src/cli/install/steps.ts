@@ -5,7 +5,8 @@ import { join } from "node:path";
 import { assert } from "../../core/assert.ts";
 import { changeFile } from "../files/change-file.ts";
 import { shellWord } from "../output/quoting.ts";
-import { BUNDLE_FILES, FORMER_SECRET_FILE } from "../provision/bundle.ts";
+import { BUNDLE_FILES, FORMER_SECRET_FILE, KEY_PAIR, REVISION_FILE } from "../provision/bundle.ts";
+import { parseConfigFile } from "../serve-options.ts";
 import { isEmpty } from "./conflict-checks.ts";
 import { accountOf, ifPresent, textOf, type Installation } from "./installation.ts";
 import type { Machine } from "./machine.ts";
@@ -56,7 +57,7 @@ export function* stepsOf(installation: Installation): Generator<Step> {
 }
 
 /** The files belong to root, so that the node can read them but not change them. */
-function* configSteps({ machine, source, account }: Installation): Generator<Step> {
+function* configSteps({ machine, source, keyPairFolder, account }: Installation): Generator<Step> {
   const isShared = (path: string, mode: number): boolean => {
     const stats = ifPresent(path, (it) => statSync(it));
     return stats !== undefined && stats.gid === account?.gid && (stats.mode & 0o777) === mode;
@@ -76,15 +77,15 @@ function* configSteps({ machine, source, account }: Installation): Generator<Ste
     yield { text: `set up ${CONFIG_FOLDER}, readable for the group ${SERVICE}`, apply };
   }
   // The former secret goes first, so that an interrupted rotation never loses the secret in use.
-  for (const name of [FORMER_SECRET_FILE, ...Object.values(BUNDLE_FILES)]) {
+  for (const name of [FORMER_SECRET_FILE, ...Object.values(BUNDLE_FILES), REVISION_FILE]) {
     const path = join(folder, name);
-    const text = textOf(source, name);
+    const text = textOf(KEY_PAIR.includes(name) ? keyPairFolder : source, name);
     const hasChanged = text !== textOf(path);
     if (!hasChanged && (text === undefined || isShared(path, 0o640))) continue;
     yield {
-      text: `${text === undefined ? "remove" : "write"} ${CONFIG_FOLDER}/${name}`,
+      text: `${text === undefined ? "remove" : "write"} ${CONFIG_FOLDER}/${name}${name === BUNDLE_FILES.config ? changedOptions(textOf(path), text) : ""}`,
       needsRestart: hasChanged && READ_AT_START.has(name),
-      needsStop: text === undefined,
+      needsStop: text === undefined && name === FORMER_SECRET_FILE,
       apply: () =>
         text === undefined
           ? rmSync(path)
@@ -94,6 +95,16 @@ function* configSteps({ machine, source, account }: Installation): Generator<Ste
   const envFile = join(machine.root, ENV_FILE);
   if (textOf(envFile) === undefined)
     yield { text: `write ${ENV_FILE}`, apply: () => replace(envFile, ENV_TEXT, 0o600) };
+}
+
+/** Names what an edit on this machine loses, or one that a rebuilt directory does not know of. */
+function changedOptions(installed: string | undefined, offered = "{}"): string {
+  const { config } = BUNDLE_FILES;
+  const wanted = parseConfigFile(offered, config);
+  const lost = [...parseConfigFile(installed ?? "{}", config)]
+    .filter(([option, value]) => wanted.get(option) !== value)
+    .map(([option, value]) => (option.startsWith("secret") ? option : `${option}=${value}`));
+  return lost.length === 0 ? "" : `, which replaces ${lost.join(" and ")}`;
 }
 
 /** Only an empty directory gets a new owner and mode. A mistyped `--data /var` would otherwise break the machine. */

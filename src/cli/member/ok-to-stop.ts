@@ -22,7 +22,7 @@ const FILES_POLL_MS = 200;
 const FILES_POLLS_MAX = 10;
 const EXIT_CODES = { safe: EXIT.ok, unsafe: EXIT.checkFailed, downtime: EXIT.conflict } as const;
 const FILES_ADVICE =
-  "Correct the files, which needs no restart. If the next start uses other files, or there is none, add --ignore-files.";
+  "Correct the files, which needs no restart; with bundles, `kv rotate DIR` says how. If the next start uses other files, or there is none, add --ignore-files.";
 
 export interface StopFlags extends GlobalFlags {
   readonly acceptDowntime?: boolean;
@@ -43,7 +43,7 @@ export async function okToStop(
   for (let noted = ""; ; await sleep(POLL_MS, undefined, { signal })) {
     let obstacle: string;
     try {
-      const snapshot = await freshSnapshot(() => bestSnapshot(client, endpointsOf(flags), signal));
+      const snapshot = await freshSnapshot(client, endpointsOf(flags), signal);
       requireCheckable(snapshot, ids);
       const quorums = checkStop(snapshot, ids, acceptDowntime);
       const check = ignoreFiles ? quorums : withRestartCheck(quorums, snapshot, ids);
@@ -63,11 +63,15 @@ export async function okToStop(
 }
 
 /** Repeats the query until the nodes have read their files again, which may have been edited a moment ago. */
-async function freshSnapshot(query: () => Promise<ClusterSnapshot>): Promise<ClusterSnapshot> {
+export async function freshSnapshot(
+  client: KvClient,
+  endpoints: readonly string[],
+  signal: AbortSignal,
+): Promise<ClusterSnapshot> {
   const begun = performance.now();
   for (let polls = 1; ; polls++) {
     const elapsedMs = performance.now() - begun;
-    const snapshot = await query();
+    const snapshot = await bestSnapshot(client, endpoints, signal);
     const ages = snapshot.nodes.map(({ status }) => status?.credentials?.checkedAgoMs ?? 0);
     if (Math.max(...ages) <= elapsedMs || polls === FILES_POLLS_MAX) return snapshot;
     await sleep(FILES_POLL_MS);
@@ -123,7 +127,7 @@ async function snapshotOf(
   return { source, nodes };
 }
 
-function requireCheckable({ source, nodes }: ClusterSnapshot, ids: readonly string[]): void {
+export function requireCheckable({ source, nodes }: ClusterSnapshot, ids: readonly string[]): void {
   const known = nodes.map(({ node }) => node);
   const unknown = ids.filter((id) => !known.includes(id));
   if (unknown.length > 0) {

@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { Config } from "../../core/config/config.ts";
 import type { OptionTexts } from "../../core/config/parse-config.ts";
+import { hostsOf } from "../../node/io/files/certificate-chain.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { readText } from "../files/read-text.ts";
 import { parseConfigFile, parseServeOptions } from "../serve-options.ts";
@@ -18,8 +19,19 @@ export const BUNDLE_FILES = {
   initialUsers: "initial-users.json",
 } as const;
 
+/** The bundles of a rebuilt directory lack these at first, and the node keeps those that it has. */
+export const KEY_PAIR: readonly string[] = [BUNDLE_FILES.tlsCert, BUNDLE_FILES.tlsKey];
+
 /** A bundle gets this file with the first rotation of the cluster's secret. */
 export const FORMER_SECRET_FILE = "secret-former";
+
+/** Starts with the time of the bundle's last change. Bundles of release 0.9.0 lack it. */
+export const REVISION_FILE = "revision";
+
+/** @returns 0 without a revision */
+export function revisionOf(text: string | undefined): number {
+  return Date.parse(text?.split(" ")[0] ?? "") || 0;
+}
 
 export interface Bundle extends Pick<Config, "id" | "role" | "clusterId" | "listen"> {
   /** The name or IP address by which others reach the node. */
@@ -28,15 +40,20 @@ export interface Bundle extends Pick<Config, "id" | "role" | "clusterId" | "list
   readonly peerListen: Config["peerListen"] | undefined;
 }
 
-/** @throws CliError or KvError that names the missing or invalid file or option */
-export async function readBundle(directory: string): Promise<Bundle> {
+/**
+ * @param keyPairFolder where the node's certificate and key are
+ * @throws CliError or KvError that names the missing or invalid file or option
+ */
+export async function readBundle(directory: string, keyPairFolder = directory): Promise<Bundle> {
   const file = await bundleOptions(directory);
   const config = parseServeOptions({ flags: new Map(), env: {}, file });
-  for (const name of Object.values(BUNDLE_FILES)) await readText(join(directory, name));
-  const { subjectAltName = "" } = await readCertificate(join(directory, BUNDLE_FILES.tlsCert));
+  const advice = "Copy the bundle again. After `kv init --recover`, first finish `kv rotate DIR`.";
+  for (const name of Object.values(BUNDLE_FILES))
+    await readText(join(KEY_PAIR.includes(name) ? keyPairFolder : directory, name), advice);
+  const certificate = await readCertificate(join(keyPairFolder, BUNDLE_FILES.tlsCert));
   const { id, role, clusterId, listen, peers } = config;
   // A coordinator-only node is not among the peers, but its host is the first name in its certificate.
-  const [, firstName = listen.host] = /^(?:DNS|IP Address):([^,]+)/.exec(subjectAltName) ?? [];
+  const [firstName = listen.host] = hostsOf(certificate);
   const host = peers.find((peer) => peer.id === id)?.address.host ?? canonicalHost(firstName);
   const peerListen = role === "member" ? config.peerListen : undefined;
   return { id, role, clusterId, host, listen, peerListen };

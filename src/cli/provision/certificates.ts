@@ -1,9 +1,19 @@
-import { createPrivateKey, generateKeyPairSync, type KeyObject } from "node:crypto";
+import {
+  createPrivateKey,
+  generateKeyPairSync,
+  X509Certificate,
+  type KeyObject,
+} from "node:crypto";
 import { join } from "node:path";
+import type { CertificateFacts } from "../../core/access/credential-status.ts";
 import type { Address } from "../../core/address.ts";
+import { factsOf } from "../../node/io/files/certificate-chain.ts";
+import { certificateProblem } from "../../node/io/files/certificate-check.ts";
 import { CliError, EXIT } from "../exit-code.ts";
+import { shellWord } from "../output/quoting.ts";
 import { UPSTREAM_NAME_DEFAULT } from "../proxy/flags.ts";
 import { BUNDLE_FILES, readCertificates } from "./bundle.ts";
+import { caName, generationOf } from "./ca-order.ts";
 import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
 import type { Inventory } from "./inventory.ts";
 import type { Ca, Leaf } from "./x509.ts";
@@ -17,6 +27,12 @@ const CA_DAYS = 3_650;
 const CA_RENEWAL_DAYS = DAYS_MAX + 365;
 /** If nobody renews the certificates, one node fails well before the next does. */
 const STAGGER_DAYS = 14;
+
+/** In every certificate. An SSH tunnel to the console needs localhost. */
+export const IMPLIED_HOSTS = {
+  nginx: ["localhost", "127.0.0.1"],
+  node: [UPSTREAM_NAME_DEFAULT, "localhost"],
+};
 
 /** A node or nginx. */
 export interface Server extends Omit<Leaf, "key" | "lifetimeMs"> {
@@ -35,7 +51,7 @@ export function serversOf({ nodes, proxy }: Inventory): readonly Server[] {
     commonName: "Quorate proxy",
     certFile: FILES.nginxCert,
     keyFile: FILES.nginxKey,
-    hosts: [...proxy.hosts, "localhost", "127.0.0.1"],
+    hosts: [...proxy.hosts, ...IMPLIED_HOSTS.nginx],
     isClient: false,
     address: host === undefined ? undefined : { host, port: proxy.port },
   };
@@ -43,70 +59,129 @@ export function serversOf({ nodes, proxy }: Inventory): readonly Server[] {
     name: node.id,
     // Not the bare id, because `--tls-clients verified` takes a common name for a user's name.
     commonName: `Quorate node ${node.id}`,
-    certFile: join(node.id, BUNDLE_FILES.tlsCert),
+    certFile: certFileOf(node.id),
     keyFile: join(node.id, BUNDLE_FILES.tlsKey),
-    // `readBundle` expects the host first. An SSH tunnel to the console needs localhost.
-    hosts: [node.host, ...node.names, UPSTREAM_NAME_DEFAULT, "localhost"],
+    // `readBundle` expects the host first.
+    hosts: [node.host, ...node.names, ...IMPLIED_HOSTS.node],
     isClient: true,
     address: node,
   }));
   return [nginx, ...others];
 }
 
-export async function createCa(directory: ClusterDirectory, cluster: string): Promise<void> {
-  const x509 = await import("./x509.ts");
-  const key = await ensureKey(directory, FILES.caKey);
-  await directory.write(FILES.ca, await x509.createCa(cluster, key, CA_DAYS * DAY_MS));
+export function certFileOf(id: string): string {
+  return join(id, BUNDLE_FILES.tlsCert);
 }
 
-/** @returns whether it was due */
+/** Empty if the file is missing. */
+export async function factsIn(
+  directory: ClusterDirectory,
+  name: string,
+): Promise<readonly CertificateFacts[]> {
+  return directory.has(name) ? (await readCertificates(directory.pathOf(name))).map(factsOf) : [];
+}
+
+export function createCa(directory: ClusterDirectory, cluster: string): Promise<void> {
+  return addCa(directory, cluster, FILES.caKey);
+}
+
+/** Adds a CA that the bundles trust, but that signs nothing until `kv rotate` makes its key the CA's. */
+export function addNextCa(directory: ClusterDirectory, cluster: string): Promise<void> {
+  return addCa(directory, cluster, FILES.nextCaKey);
+}
+
+async function addCa(directory: ClusterDirectory, cluster: string, keyFile: string): Promise<void> {
+  const x509 = await import("./x509.ts");
+  const generation = Math.max(0, ...(await factsIn(directory, FILES.ca)).map(generationOf)) + 1;
+  const key = newKey();
+  const pem = await x509.createCa(`OU=${cluster}, CN=${caName(generation)}`, key, CA_DAYS * DAY_MS);
+  const others = (await directory.readOptional(FILES.ca))?.replace(/\n?$/, "\n") ?? "";
+  // The key goes last, because it marks the start of a rotation.
+  await directory.write(FILES.ca, others + pem);
+  await directory.write(keyFile, pemOf(key));
+}
+
+/** An intermediate CA is left to its issuer. @returns whether it was due */
 export async function renewCaIfDue(directory: ClusterDirectory): Promise<boolean> {
   const ca = await readCa(directory);
-  if (ca.expiresAtMs > Date.now() + CA_RENEWAL_DAYS * DAY_MS) return false;
+  const own = new X509Certificate(ca.pem);
+  const { validFromMs, validToMs } = factsOf(own);
+  const isDue = validFromMs > Date.now() || validToMs < Date.now() + CA_RENEWAL_DAYS * DAY_MS;
+  if (!isDue || !own.verify(own.publicKey)) return false;
   const x509 = await import("./x509.ts");
   await directory.write(FILES.ca, (await x509.renewCa(ca, CA_DAYS * DAY_MS)) + ca.otherPems);
   return true;
 }
 
-/** Issues the certificates that are missing or due. A key never changes, so no server can load a mismatched pair. */
+interface Issuance {
+  readonly days: number;
+  readonly isDue: (server: Server) => boolean;
+  /** The names of the servers whose certificates are replaced if the CA's key is here, as missing ones are. */
+  readonly outdated?: readonly string[];
+}
+
+/** A key never changes, so no server can load a mismatched pair. */
 export async function issueCertificates(
   directory: ClusterDirectory,
   inventory: Inventory,
-  { days, isDue }: { readonly days: number; readonly isDue: (server: Server) => boolean },
+  { days, isDue, outdated = [] }: Issuance,
 ): Promise<void> {
   const x509 = await import("./x509.ts");
   const servers = serversOf(inventory);
   const staggerDays = Math.min(STAGGER_DAYS, days / 2 / servers.length);
   for (const [at, server] of servers.entries()) {
-    const { certFile, keyFile } = server;
-    if (directory.has(certFile) && directory.has(keyFile) && !isDue(server)) continue;
+    const { certFile, keyFile, name, hosts, isClient } = server;
+    const isCurrent = directory.has(certFile) && directory.has(keyFile) && !outdated.includes(name);
+    if (!isDue(server) && (isCurrent || !directory.has(FILES.caKey))) continue;
     const ca = await readCa(directory);
-    const key = await ensureKey(directory, keyFile);
+    const key = directory.has(keyFile) ? await readKey(directory, keyFile) : newKey();
     const lifetimeMs = (days - at * staggerDays) * DAY_MS;
-    await directory.write(certFile, await x509.issue({ ...server, key, lifetimeMs }, ca));
+    const cert = await x509.issue({ ...server, key, lifetimeMs }, ca);
+    const pem = { cert, key: pemOf(key), ca: ca.pem + ca.otherPems };
+    const problem = await certificateProblem(pem, { host: hosts[0], isClient, wallMs: Date.now() });
+    if (problem !== undefined) {
+      const path = shellWord(directory.path);
+      const advice = `Check the clock, and ${directory.pathOf(FILES.ca)}. \`kv cert renew ${path}\` renews the CA, and \`kv rotate ${path} --start ca\` replaces it.`;
+      throw new CliError(
+        EXIT.usage,
+        `the new certificate of ${name} was not written: it ${problem}`,
+        advice,
+      );
+    }
+    if (!directory.has(keyFile)) {
+      await directory.remove(certFile);
+      await directory.write(keyFile, pem.key);
+    }
+    await directory.write(certFile, cert);
   }
 }
 
 /** While the CA is being rotated, its file has several certificates. The one that matches the key signs. */
 export async function readCa(
   directory: ClusterDirectory,
-): Promise<Ca & { readonly expiresAtMs: number; readonly otherPems: string }> {
-  const key = await readKey(directory, FILES.caKey);
+  keyFile: string = FILES.caKey,
+): Promise<Ca & { readonly otherPems: string }> {
+  const rotate = `kv rotate ${shellWord(directory.path)}`;
+  const advice = directory.has(FILES.nextCaKey)
+    ? `The new CA can sign once the nodes trust it: run \`${rotate}\`.`
+    : `If it is lost, replace the CA with \`${rotate} --start ca\`.`;
+  if (!directory.has(keyFile))
+    throw new CliError(EXIT.usage, `${directory.pathOf(keyFile)} is missing`, advice);
+  const key = await readKey(directory, keyFile);
   const path = directory.pathOf(FILES.ca);
   const all = await readCertificates(path);
   const own = all.find((one) => one.checkPrivateKey(key));
   if (own === undefined || key.asymmetricKeyDetails?.namedCurve !== "prime256v1")
-    throw new CliError(EXIT.usage, `${FILES.caKey} is not the P-256 key of a CA in ${path}`);
-  const otherPems = all.filter((one) => one !== own).join("");
-  return { key, pem: own.toString(), expiresAtMs: Date.parse(own.validTo), otherPems };
+    throw new CliError(EXIT.usage, `${keyFile} is not the P-256 key of a CA in ${path}`, advice);
+  return { key, pem: own.toString(), otherPems: all.filter((one) => one !== own).join("") };
 }
 
-async function ensureKey(directory: ClusterDirectory, name: string): Promise<KeyObject> {
-  if (!directory.has(name)) {
-    const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-    await directory.write(name, privateKey.export({ type: "pkcs8", format: "pem" }).toString());
-  }
-  return readKey(directory, name);
+function newKey(): KeyObject {
+  return generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey;
+}
+
+function pemOf(key: KeyObject): string {
+  return key.export({ type: "pkcs8", format: "pem" }).toString();
 }
 
 async function readKey(directory: ClusterDirectory, name: string): Promise<KeyObject> {

@@ -1,5 +1,7 @@
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { rename, rm } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { syncDirectory } from "../../node/io/files/sync-directory.ts";
 import { changeFile } from "../files/change-file.ts";
 import { readText } from "../files/read-text.ts";
 import { BUNDLE_FILES, FORMER_SECRET_FILE } from "./bundle.ts";
@@ -8,6 +10,8 @@ export const FILES = {
   inventory: "inventory.json",
   ca: BUNDLE_FILES.tlsCa,
   caKey: "ca.key",
+  nextCaKey: "ca-next.key",
+  formerCa: "ca-former.pem",
   secret: BUNDLE_FILES.secretFile,
   formerSecret: FORMER_SECRET_FILE,
   initialUsers: BUNDLE_FILES.initialUsers,
@@ -18,6 +22,10 @@ export const FILES = {
   nginxCert: "nginx.pem",
   nginxKey: "nginx.key",
 } as const;
+
+/** The advice for a directory that is outdated or lost. */
+export const REBUILD =
+  "Use the cluster's current directory, or rebuild it on a member with `kv init DIR --recover /etc/quorate` (docs/operate/disaster-recovery.md).";
 
 export const PRIVATE = { file: 0o600, folder: 0o700 };
 
@@ -49,5 +57,16 @@ export class ClusterDirectory {
   async write(name: string, text: string): Promise<void> {
     if ((await this.readOptional(name)) === text) return;
     await changeFile(this.pathOf(name), () => Promise.resolve(text), PRIVATE);
+  }
+
+  async remove(name: string): Promise<void> {
+    if (!this.has(name)) return;
+    await rm(this.pathOf(name));
+    await syncDirectory(dirname(this.pathOf(name)));
+  }
+
+  async rename(from: string, to: string): Promise<void> {
+    await rename(this.pathOf(from), this.pathOf(to));
+    await syncDirectory(this.path);
   }
 }

@@ -6,64 +6,88 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import { saveFallback } from "../users/tokens.ts";
 import { createCa, DAYS_DEFAULT, issueCertificates } from "./certificates.ts";
-import type { Context } from "./change-cluster.ts";
-import { ClusterDirectory, FILES } from "./cluster-directory.ts";
+import type { Context } from "./context.ts";
+import { ClusterDirectory, FILES, REBUILD } from "./cluster-directory.ts";
 import { checkNodes, jsonText, type Inventory } from "./inventory.ts";
 import { checkProfile, saveProfile } from "./operator-profile.ts";
 import { writeServiceConfigs } from "./service-configs.ts";
 import { writeBundles } from "./write-bundles.ts";
 
+/** @returns the `kv` command line that selects the cluster */
+export function createCluster(inventory: Inventory, context: Context): Promise<string> {
+  const { directory, output, shell } = context;
+  checkNodes(inventory.nodes);
+  return buildDirectory(context, async (draft) => {
+    if (await checkProfile(directory, inventory.profile, shell.env)) {
+      await output.warn(
+        `the profile '${inventory.profile}' belonged to an earlier ${directory.path}. If that cluster still runs, these files do not fit it. ${REBUILD}`,
+      );
+    }
+    await draft.write(FILES.secret, `${randomBytes(32).toString("hex")}\n`);
+    await writeTokens(draft, { operator: "operator", prometheus: "prometheus" });
+    await createCa(draft, inventory.name);
+    await issueCertificates(draft, inventory, { days: DAYS_DEFAULT, isDue: () => true });
+    await writeDerivedFiles(draft, inventory, output);
+    shell.signal.throwIfAborted();
+    // Before the rename, so that the command can be repeated if this fails.
+    return saveProfile(directory, inventory, { env: shell.env });
+  });
+}
+
 /**
  * Builds the directory under another name, so that it appears complete or not at all. `rename` fails if the target has
  * any content, so no existing file can be lost.
- *
- * @returns the `kv` command line that selects the cluster
  */
-export async function createCluster(inventory: Inventory, context: Context): Promise<string> {
-  const { directory, output, shell } = context;
+export async function buildDirectory<T>(
+  { directory }: Context,
+  fill: (draft: ClusterDirectory) => Promise<T>,
+): Promise<T> {
   const target = resolve(directory.path);
-  checkNodes(inventory.nodes);
   if (directory.has(".")) {
     throw new CliError(
       EXIT.usage,
       `${directory.path} already exists`,
-      "Choose another name. To change an existing cluster, use --add, --replace or --coordinator.",
+      "Choose another name, or move it aside. To change an existing cluster, use --add, --replace or --coordinator.",
     );
   }
-  await checkProfile(directory, inventory.profile, shell.env);
   const fail = (error: unknown): never => {
     throw fileError("write", directory.path, error);
   };
   const draft = new ClusterDirectory(await mkdtemp(`${target}.incomplete-`).catch(fail));
   try {
     await draft.write(".gitignore", "# Keys and tokens must not be committed.\n*\n");
-    await writeSecrets(draft);
-    await createCa(draft, inventory.name);
-    await issueCertificates(draft, inventory, { days: DAYS_DEFAULT, isDue: () => true });
-    await writeBundles(draft, inventory, []);
-    await writeServiceConfigs(draft, inventory, output);
-    await draft.write(FILES.inventory, jsonText(inventory));
-    shell.signal.throwIfAborted();
-    // Before the rename, so that the command can be repeated if this fails.
-    const kv = await saveProfile(directory, inventory, { env: shell.env });
+    const result = await fill(draft);
     await rename(draft.path, target).catch(fail);
     await syncDirectory(dirname(target));
-    return kv;
+    return result;
   } finally {
     await rm(draft.path, { recursive: true, force: true });
   }
 }
 
-async function writeSecrets(directory: ClusterDirectory): Promise<void> {
+export async function writeDerivedFiles(
+  draft: ClusterDirectory,
+  inventory: Inventory,
+  output: Context["output"],
+): Promise<void> {
+  await writeBundles(draft, inventory, []);
+  await writeServiceConfigs(draft, inventory, output);
+  await draft.write(FILES.inventory, jsonText(inventory));
+}
+
+/** @returns the users, as in a users file */
+export async function writeTokens(
+  directory: ClusterDirectory,
+  names: { readonly operator: string; readonly prometheus: string },
+): Promise<object> {
   const writeRandom = async (name: string): Promise<string> => {
     const text = randomBytes(32).toString("hex");
     await directory.write(name, `${text}\n`);
     return createHash("sha256").update(text).digest("hex");
   };
-  await writeRandom(FILES.secret);
   const users = {
-    operator: { role: "operator", tokenSha256: await writeRandom(FILES.operatorToken) },
-    prometheus: {
+    [names.operator]: { role: "operator", tokenSha256: await writeRandom(FILES.operatorToken) },
+    [names.prometheus]: {
       role: "reader",
       buckets: [],
       tokenSha256: await writeRandom(FILES.prometheusToken),
@@ -72,4 +96,5 @@ async function writeSecrets(directory: ClusterDirectory): Promise<void> {
   await directory.write(FILES.initialUsers, jsonText({ users }));
   const token = await directory.read(FILES.operatorToken);
   await saveFallback(directory.pathOf(FILES.operatorToken), token.trim());
+  return users;
 }

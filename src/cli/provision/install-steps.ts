@@ -3,14 +3,28 @@ import { shellWord } from "../output/quoting.ts";
 import type { ClusterDirectory } from "./cluster-directory.ts";
 import type { InventoryNode } from "./inventory.ts";
 
+type Place = Pick<InventoryNode, "id" | "host" | "port">;
+
 /** The command line that starts a node from its bundle. */
-export function installStep(directory: ClusterDirectory, node: InventoryNode): string {
+export function installStep(directory: ClusterDirectory, node: Place): string {
   const { id, host } = node;
   const bundle = shellWord(directory.pathOf(id));
   if (isLoopback(node)) return `kv serve ${bundle} &`;
   const target = host.includes(":") ? `'[${host}]:'` : `${host}:`;
   // On RHEL, the PATH of sudo lacks /usr/local/bin, where npm installs kv.
   return `scp -r ${bundle} ${target} && ssh -t ${host} 'sudo env PATH="$PATH" kv install ${id}'`;
+}
+
+/** Gives a running node its changed bundle. A node on loopback runs from the one in this directory. */
+export function updateStep(directory: ClusterDirectory, node: Place): string {
+  return isLoopback(node)
+    ? `# ${node.id} loads its bundle within seconds.`
+    : installStep(directory, node);
+}
+
+export function restartStep(node: Place): string {
+  if (isLoopback(node)) return `# Stop ${node.id}, and run \`kv serve\` on its bundle again.`;
+  return `ssh -t ${node.host} sudo systemctl restart quorate`;
 }
 
 export function stepsText(summary: string, steps: readonly string[]): string {

@@ -31,7 +31,11 @@ export function newNodes(
 /** @param text `ID` keeps the node's address, and `ID=HOST…` changes it */
 export function replacement(inventory: Inventory, text: string, flags: NodeFlags): InventoryNode {
   const id = text.replace(/[@=].*/, "");
-  const old = nodeOf(inventory, id);
+  // A member that is down has no bundle if it joined through another directory.
+  const member = inventory.members.find((one) => one.id === id);
+  const standIn = member && text !== id ? newNodes([text], {}, () => false) : [];
+  const others = standIn.map((node) => ({ ...node, zone: member?.zone }));
+  const old = nodeOf({ ...inventory, nodes: [...inventory.nodes, ...others] }, id);
   const { bind = old.bind, names = old.names } = flags;
   const coordinator = old.peerPort === undefined;
   const [node = old] = newNodes(text === id ? [] : [text], { coordinator }, () => false);
@@ -44,14 +48,20 @@ export function replacement(inventory: Inventory, text: string, flags: NodeFlags
   );
 }
 
-export function without(inventory: Inventory, ids: readonly string[]): Inventory {
+/** @param texts ids of nodes, or hosts of nginx */
+export function without(inventory: Inventory, texts: readonly string[]): Inventory {
+  const isProxy = (text: string): boolean =>
+    inventory.proxy.hosts.includes(text) && !inventory.nodes.some(({ id }) => id === text);
+  const ids = texts.filter((text) => !isProxy(text));
+  const hosts = inventory.proxy.hosts.filter((host) => !(texts.includes(host) && isProxy(host)));
   const forgotten = ids.map((id) => nodeOf(inventory, id));
   const member = ids.find((id) => isMember(inventory, id));
   if (member !== undefined) {
     const advice = `Remove it with \`kv member rm ${member}\`, then use --update.`;
     throw new CliError(EXIT.usage, `${member} is a member`, advice);
   }
-  return { ...inventory, nodes: inventory.nodes.filter((node) => !forgotten.includes(node)) };
+  const nodes = inventory.nodes.filter((node) => !forgotten.includes(node));
+  return { ...inventory, nodes, proxy: { ...inventory.proxy, hosts } };
 }
 
 function nodeOf({ name, nodes }: Inventory, id: string): InventoryNode {

@@ -11,18 +11,21 @@ import { endpointOf, type Inventory, type InventoryNode } from "./inventory.ts";
 /** These take precedence over the default profile. */
 const VARIABLES = ["KV_PROFILE", "KV_ENDPOINTS", "KV_CA", "KV_TOKEN_FILE"];
 
-/** @throws CliError unless the name is free, or that profile uses this directory's CA */
+/**
+ * @returns whether the profile exists
+ * @throws CliError unless the name is free, or that profile uses this directory's CA
+ */
 export async function checkProfile(
   directory: ClusterDirectory,
   name: string,
   env: Env,
-): Promise<void> {
+): Promise<boolean> {
   const advice = "Choose another name with --profile NAME";
   if (!isProfileName(name) || name === NO_PROFILE)
     throw new CliError(EXIT.usage, `'${name}' cannot be the name of a profile`, `${advice}.`);
   const existing = (await ProfileFile.of(env)?.read())?.profiles.get(name);
   const ca = resolve(directory.pathOf(FILES.ca));
-  if (existing === undefined || existing.get("ca") === ca) return;
+  if (existing === undefined || existing.get("ca") === ca) return existing !== undefined;
   throw new CliError(
     EXIT.usage,
     `the profile '${name}' already exists, and does not use ${ca}`,

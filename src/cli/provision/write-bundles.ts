@@ -1,10 +1,11 @@
+import { createHash } from "node:crypto";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { addressText } from "../../core/address.ts";
 import { ROTATION_COMPLETE } from "../../core/config/config.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { parseConfigFile } from "../serve-options.ts";
-import { BUNDLE_FILES } from "./bundle.ts";
+import { BUNDLE_FILES, REVISION_FILE, revisionOf } from "./bundle.ts";
 import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
 import { jsonText, peersOf, type Inventory, type InventoryNode } from "./inventory.ts";
 
@@ -17,6 +18,12 @@ export async function checkSecrets(
   const current = (await directory.read(FILES.secret)).trim();
   if (current === "") throw new CliError(EXIT.usage, `${path} is empty`);
   const former = (await directory.readOptional(FILES.formerSecret))?.trim();
+  if (former === current)
+    throw new CliError(
+      EXIT.usage,
+      `${path} is also the former secret`,
+      `Delete ${directory.pathOf(FILES.formerSecret)}.`,
+    );
   for (const { id } of nodes) {
     const own = (await directory.readOptional(join(id, FILES.secret)))?.trim() ?? current;
     if (own === current || own === former) continue;
@@ -54,7 +61,7 @@ export async function writeBundles(
       directory.pathOf(file),
     );
     const own = ownOptions(node);
-    const hasMoved = !before.some((old) => jsonText(ownOptions(old)) === jsonText(own));
+    const hasMoved = !before.some((old) => isSamePlace(old, node));
     const options = {
       ...own,
       clusterId: inventory.name,
@@ -62,12 +69,33 @@ export async function writeBundles(
       ...(hasMoved && own),
     };
     await directory.write(file, jsonText({ ...options, peers: peersOf(inventory, node) }));
+    await writeRevision(directory, node.id);
   }
 }
 
+/** The revision rises with each change, also if the clock goes back, so that `kv install` can refuse an earlier copy. */
+async function writeRevision(directory: ClusterDirectory, id: string): Promise<void> {
+  const hash = createHash("sha256");
+  for (const name of [FILES.formerSecret, ...Object.values(BUNDLE_FILES)])
+    hash.update(`${await directory.readOptional(join(id, name))}\0`);
+  const checksum = hash.digest("hex").slice(0, 16);
+  const old = await directory.readOptional(join(id, REVISION_FILE));
+  if (old?.includes(checksum) === true) return;
+  const revision = new Date(Math.max(Date.now(), revisionOf(old) + 1)).toISOString();
+  await directory.write(join(id, REVISION_FILE), `${revision} ${checksum}\n`);
+}
+
+export function isSamePlace(a: InventoryNode, b: InventoryNode): boolean {
+  return jsonText(ownOptions(a)) === jsonText(ownOptions(b));
+}
+
+/** On its own machine, a name often resolves to a loopback address such as 127.0.1.1, which no peer could reach. */
+export function defaultBind(host: string): string {
+  return isIP(host) !== 0 || host === "localhost" ? host : "0.0.0.0";
+}
+
 function ownOptions({ id, host, port, peerPort, bind }: InventoryNode): Record<string, string> {
-  // On its own machine, a name often resolves to a loopback address such as 127.0.1.1, which no peer could reach.
-  const local = bind ?? (isIP(host) !== 0 || host === "localhost" ? host : "0.0.0.0");
+  const local = bind ?? defaultBind(host);
   const listen = addressText({ host: local, port });
   if (peerPort === undefined) return { id, role: "coordinator", listen };
   return { id, listen, peerListen: addressText({ host: local, port: peerPort }) };

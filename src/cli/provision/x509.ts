@@ -23,20 +23,36 @@ export interface Leaf {
   readonly lifetimeMs: number;
 }
 
-export function createCa(cluster: string, key: KeyObject, lifetimeMs: number): Promise<string> {
-  return signCa(new x509.Name(`OU=${cluster}, CN=Quorate CA`), key, lifetimeMs);
+export async function createCa(
+  subject: string,
+  key: KeyObject,
+  lifetimeMs: number,
+): Promise<string> {
+  const { keyCertSign, cRLSign } = x509.KeyUsageFlags;
+  const own = { name: new x509.Name(subject), key };
+  const extensions = [
+    new x509.BasicConstraintsExtension(true, 0, true),
+    new x509.KeyUsagesExtension(keyCertSign | cRLSign, true),
+    await x509.SubjectKeyIdentifierExtension.create(publicKeyOf(key)),
+    await x509.AuthorityKeyIdentifierExtension.create(publicKeyOf(key)),
+  ];
+  return sign({ subject: own, issuer: own, lifetimeMs, extensions });
 }
 
-/** With the same subject and key, the old and the new certificate each verify everything that the CA has signed. */
+/** Only the dates change, so the old and the new certificate each verify everything that the CA has signed. */
 export function renewCa({ pem, key }: Ca, lifetimeMs: number): Promise<string> {
-  return signCa(new x509.X509Certificate(pem).subjectName, key, lifetimeMs);
+  const { subjectName: name, extensions } = new x509.X509Certificate(pem);
+  return sign({ subject: { name, key }, issuer: { name, key }, lifetimeMs, extensions });
 }
 
-export function issue(leaf: Leaf, ca: Ca): Promise<string> {
+export async function issue(leaf: Leaf, ca: Ca): Promise<string> {
   const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
+  const issuer = new x509.X509Certificate(ca.pem);
+  // Verifiers find the CA by the identifier that it states, and there are several ways to compute one (RFC 7093).
+  const keyId = issuer.getExtension(x509.SubjectKeyIdentifierExtension)?.keyId;
   return sign({
     subject: { name: new x509.Name(`CN=${leaf.commonName}`), key: leaf.key },
-    issuer: { name: new x509.X509Certificate(ca.pem).subjectName, key: ca.key },
+    issuer: { name: issuer.subjectName, key: ca.key },
     lifetimeMs: leaf.lifetimeMs,
     extensions: [
       new x509.BasicConstraintsExtension(false, undefined, true),
@@ -45,17 +61,13 @@ export function issue(leaf: Leaf, ca: Ca): Promise<string> {
       new x509.SubjectAlternativeNameExtension(
         [...new Set(leaf.hosts)].map((value) => ({ type: isIP(value) ? "ip" : "dns", value })),
       ),
+      // Strict verifiers, such as that of Python 3.13, require both key identifiers.
+      await x509.SubjectKeyIdentifierExtension.create(publicKeyOf(leaf.key)),
+      keyId === undefined
+        ? await x509.AuthorityKeyIdentifierExtension.create(publicKeyOf(ca.key))
+        : new x509.AuthorityKeyIdentifierExtension(keyId),
     ],
   });
-}
-
-function signCa(name: x509.Name, key: KeyObject, lifetimeMs: number): Promise<string> {
-  const { keyCertSign, cRLSign } = x509.KeyUsageFlags;
-  const extensions = [
-    new x509.BasicConstraintsExtension(true, 0, true),
-    new x509.KeyUsagesExtension(keyCertSign | cRLSign, true),
-  ];
-  return sign({ subject: { name, key }, issuer: { name, key }, lifetimeMs, extensions });
 }
 
 interface Party {
@@ -71,23 +83,22 @@ interface SigningRequest {
 }
 
 async function sign({ subject, issuer, lifetimeMs, extensions }: SigningRequest): Promise<string> {
-  const publicKeyOf = ({ key }: Party): x509.PublicKey =>
-    new x509.PublicKey(createPublicKey(key).export({ type: "spki", format: "pem" }).toString());
   const pkcs8 = issuer.key.export({ type: "pkcs8", format: "der" });
   const certificate = await x509.X509CertificateGenerator.create({
     subject: subject.name,
     issuer: issuer.name,
     notBefore: new Date(Date.now() - BACKDATE_MS),
     notAfter: new Date(Date.now() + lifetimeMs),
-    publicKey: publicKeyOf(subject),
+    publicKey: publicKeyOf(subject.key),
     signingKey: await webcrypto.subtle.importKey("pkcs8", pkcs8, ALGORITHM, false, ["sign"]),
     signingAlgorithm: ALGORITHM,
-    // Strict verifiers, such as that of Python 3.13, require both key identifiers.
-    extensions: [
-      ...extensions,
-      await x509.SubjectKeyIdentifierExtension.create(publicKeyOf(subject)),
-      await x509.AuthorityKeyIdentifierExtension.create(publicKeyOf(issuer)),
-    ],
+    extensions: [...extensions],
   });
   return `${certificate.toString("pem")}\n`;
+}
+
+function publicKeyOf(key: KeyObject): x509.PublicKey {
+  return new x509.PublicKey(
+    createPublicKey(key).export({ type: "spki", format: "pem" }).toString(),
+  );
 }

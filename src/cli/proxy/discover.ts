@@ -3,7 +3,8 @@ import type { ClusterStatus, KvClient } from "../../client/client.ts";
 import { parseAddress } from "../../core/address.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { examine } from "../status/examine.ts";
-import { peerReports, type NodeReport } from "../status/peer-reports.ts";
+import type { NodeReport } from "../../health/restart/ok-to-stop.ts";
+import { peerReports } from "../status/peer-reports.ts";
 import type { ProxiedNode } from "./settings.ts";
 
 const ALL_INTERFACES: ReadonlySet<string> = new Set(["0.0.0.0", "::"]);

@@ -9,6 +9,7 @@ import { usersFileOf } from "./users-file.ts";
 const WITHOUT_PROFILE = new Set([
   "init",
   "cert",
+  "rotate",
   "serve",
   "dev",
   "version",

@@ -7,9 +7,9 @@ import { listOf } from "./table.ts";
 /** Where the nodes are, and the files by which they and the user authenticate themselves. */
 export interface EndpointFlags {
   readonly endpoints: string;
-  readonly ca?: string;
-  readonly cert?: string;
-  readonly key?: string;
+  readonly ca?: string | undefined;
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
   readonly tokenFile?: string | undefined;
 }
 

@@ -4,13 +4,7 @@ import { jsonObject } from "../../client/responses/response.ts";
 import { hasCode } from "../../core/errors.ts";
 import { newestOf } from "../../health/progress.ts";
 import type { EndpointReport } from "../../health/report.ts";
-import type { ProcessView } from "../../ports/node-view.ts";
-
-/** An entry of `GET /v1/nodes`. */
-export type NodeReport = Omit<EndpointReport, "endpoint"> & {
-  readonly node: string;
-  readonly process?: ProcessView;
-};
+import type { NodeReport } from "../../health/restart/ok-to-stop.ts";
 
 /** Only a member itself knows that it is read-only or resyncing, and it may not be among the endpoints. */
 export async function peerReports(

@@ -8,6 +8,40 @@ export interface CredentialStatus {
   readonly secretChanged: boolean;
   /** Absent without TLS. */
   readonly certificate?: CertificateStatus | undefined;
+  /** Only for operators. Older nodes omit it. */
+  readonly loaded?: LoadedCredentials | undefined;
+}
+
+/** What the node uses, so that `kv` can compare it with the other nodes and with the directory of `kv init`. */
+export interface LoadedCredentials {
+  /** Fingerprints of the accepted secrets, the current one first. */
+  readonly secrets: readonly string[];
+  /** The same for the next start. Absent if the files are unusable, or if that start needs other options. */
+  readonly nextSecrets?: readonly string[] | undefined;
+  /** The member's own entry in `--peers`. The cluster configuration keeps the address with which it joined. */
+  readonly peerAddress?: string | undefined;
+  /** Absent without TLS, and if the CA file is a long list of public CAs. */
+  readonly tls?: LoadedCertificates | undefined;
+}
+
+export interface LoadedCertificates {
+  readonly certificate: CertificateFacts;
+  /** The certificate's host names and IP addresses. */
+  readonly hosts: readonly string[];
+  /** The `keyId` of each certificate in its chain. */
+  readonly chain: readonly string[];
+  readonly cas: readonly CertificateFacts[];
+  /** A CA was removed since the start. The connections that it authenticated last until a restart. */
+  readonly hasRemovedCa: boolean;
+}
+
+export interface CertificateFacts {
+  readonly subject: string;
+  readonly fingerprint: string;
+  /** A fingerprint of the public key, which a renewal keeps. */
+  readonly keyId: string;
+  readonly validFromMs: number;
+  readonly validToMs: number;
 }
 
 /** The certificate that expires first in the node's chain, which includes its CA. */

@@ -3,11 +3,11 @@ import type { Problem } from "../report.ts";
 
 /** The threshold of the alert KvCertificateExpires. */
 const EXPIRY_NOTICE_MS = 7 * 24 * 3_600_000;
-const RENEW = "Renew it in --tls-cert or --tls-ca: the node loads the files without a restart.";
+const RENEW =
+  "Run `kv cert renew DIR` and install the bundles, or replace --tls-cert or --tls-ca. No restart is needed.";
 
 export function credentialProblems(status: ClusterStatus): readonly Problem[] {
-  const advice = "Correct --tls-cert or --tls-ca: the node loads the files without a restart.";
-  const untrusted = untrustedCertificate(status).map((what) => ({ what, advice }));
+  const untrusted = untrustedCertificate(status).map((what) => ({ what, advice: RENEW }));
   return [...unusableFiles(status), ...expiredCertificate(status), ...untrusted];
 }
 
@@ -36,7 +36,28 @@ export function restartObstacles(
   return [
     ...[...stopping.flatMap(unusableFiles), ...expired].map(({ what }) => what),
     ...stopping.flatMap(untrustedCertificate),
+    ...stopping.flatMap((one) => peers.flatMap((peer) => mismatches(one, peer, ids))),
   ];
+}
+
+/** What would keep the restarted node from connecting to the peer, because one has missed a step of a rotation. */
+function mismatches(one: ClusterStatus, peer: ClusterStatus, ids: readonly string[]): string[] {
+  const [own, its] = [one.credentials?.loaded, peer.credentials?.loaded];
+  if (one === peer || own === undefined || its === undefined) return [];
+  const areDisjoint = (a?: readonly string[], b?: readonly string[]): boolean =>
+    a !== undefined && b !== undefined && b.length > 0 && !a.some((it) => b.includes(it));
+  const distrusts = (a: typeof own, b: typeof own): boolean =>
+    areDisjoint(
+      b.tls?.chain,
+      a.tls?.cas.map(({ keyId }) => keyId),
+    );
+  const found = [
+    areDisjoint(own.nextSecrets, ids.includes(peer.node) ? its.nextSecrets : its.secrets) &&
+      `${one.node} would restart with no secret that ${peer.node} accepts`,
+    distrusts(its, own) && `${peer.node} does not trust the CA of the certificate of ${one.node}`,
+    distrusts(own, its) && `${one.node} does not trust the CA of the certificate of ${peer.node}`,
+  ];
+  return found.filter((it) => it !== false);
 }
 
 export function changedSecret({ credentials, node }: ClusterStatus): readonly string[] {

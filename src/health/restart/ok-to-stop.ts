@@ -6,7 +6,11 @@ import { listed } from "../names.ts";
 import type { EndpointReport } from "../report.ts";
 import { changedSecret, restartObstacles } from "./credentials.ts";
 
-type NodeReport = Omit<EndpointReport, "endpoint"> & { readonly node: string };
+/** An entry of `GET /v1/nodes`. */
+export type NodeReport = Omit<EndpointReport, "endpoint"> & {
+  readonly node: string;
+  readonly process?: { readonly address: string; readonly uptimeSeconds: number };
+};
 
 /** The reports of all nodes, as one of them has collected them. */
 export interface ClusterSnapshot {

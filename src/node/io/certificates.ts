@@ -6,8 +6,15 @@ import tls, { createSecureContext, TLSSocket } from "node:tls";
 import { fileText } from "../../core/encoding/file-text.ts";
 import { flagOf } from "../../core/config/config.ts";
 import { KvError } from "../../core/errors.ts";
-import type { CertificateStatus } from "../../core/access/credential-status.ts";
-import { chainOf, parseCertificates } from "./certificate-chain.ts";
+import type { CertificateStatus, LoadedCertificates } from "../../core/access/credential-status.ts";
+import {
+  certificatesInChain,
+  chainOf,
+  factsOf,
+  hostsOf,
+  parseCertificates,
+} from "./files/certificate-chain.ts";
+import { certificateProblem, dateProblem, namesHost } from "./files/certificate-check.ts";
 import { firstContent, WatchedFiles, type WatchedFilesModules } from "./files/watched-files.ts";
 import { assert } from "../../core/assert.ts";
 
@@ -27,6 +34,11 @@ interface Files {
   readonly mirrorClientCa?: string | undefined;
 }
 
+interface CertificatesOptions extends Files {
+  /** Absent for a single member, whose CA file may be for its clients only. `host` is where members reach it. */
+  readonly asPeer?: { readonly host: string | undefined } | undefined;
+}
+
 interface CertifiedServerOptions extends ServerOptions {
   readonly headersTimeout: number;
   /** Also accept plaintext connections. */
@@ -36,6 +48,9 @@ interface CertifiedServerOptions extends ServerOptions {
 const CLIENT_AUTH_USAGE = "1.3.6.1.5.5.7.3.2";
 /** The name of these files in logs and metrics. */
 const WHAT = "certificates";
+/** The status lists at most this many CAs. */
+const LISTED_CAS_MAX = 16;
+const RENEW = "check the clock, then replace the files or run `kv cert renew DIR`";
 
 /** A node's TLS certificates, reloaded when their files change. */
 export class Certificates {
@@ -44,23 +59,30 @@ export class Certificates {
   readonly #servers: Server[] = [];
   #credentials: Credentials;
   #chain: (wallMs: number) => CertificateStatus;
+  #loaded: LoadedCertificates;
 
-  private constructor(files: Files, credentials: Credentials, modules: WatchedFilesModules) {
+  private constructor(
+    files: CertificatesOptions,
+    credentials: Credentials,
+    modules: WatchedFilesModules,
+  ) {
     this.#credentials = credentials;
     this.#chain = chainOf(credentials);
+    this.#loaded = loadedOf(credentials, undefined);
     this.#modules = modules;
     this.#noteExpiry();
     const source = {
       what: WHAT,
-      read: () => readCredentials(files),
+      read: () => this.#readRenewed(files),
       isSame,
       // A certificate and key that do not match may be in mid-renewal. `check` then throws, and the old pair stays in
       // use.
       apply: (renewed: Credentials) => {
         check(renewed, files);
-        const { validTo } = new X509Certificate(renewed.cert);
-        if (renewed.cert !== this.#credentials.cert && Date.parse(validTo) < modules.clock.wallMs())
-          throw unusableFileError(files, "tlsCert", "has expired", validTo);
+        const problem = dateProblem(new X509Certificate(renewed.cert), modules.clock.wallMs());
+        if (renewed.cert !== this.#credentials.cert && problem !== undefined)
+          throw unusableFileError(files, "tlsCert", problem, RENEW);
+        this.#loaded = loadedOf(renewed, this.#loaded);
         this.#chain = chainOf(renewed);
         for (const server of this.#servers) server.setSecureContext(renewed);
         this.#credentials = renewed;
@@ -71,7 +93,10 @@ export class Certificates {
   }
 
   /** @throws KvError `option-invalid`, naming the file that cannot be used. */
-  static async open(files: Files, modules: WatchedFilesModules): Promise<Certificates> {
+  static async open(
+    files: CertificatesOptions,
+    modules: WatchedFilesModules,
+  ): Promise<Certificates> {
     // A worker process (--workers) starts with the credentials of its main process. Any other reads the files.
     const credentials = await firstContent(WHAT, () => readCredentials(files), modules);
     check(credentials, files);
@@ -80,6 +105,10 @@ export class Certificates {
 
   get status(): CertificateStatus {
     return this.#chain(this.#modules.clock.wallMs());
+  }
+
+  get loaded(): LoadedCertificates | undefined {
+    return this.#loaded.cas.length > LISTED_CAS_MAX ? undefined : this.#loaded;
   }
 
   /** The credentials for new connections. */
@@ -128,6 +157,23 @@ export class Certificates {
     this.#watched.stop();
   }
 
+  /** @throws if peers accept the certificate in use, but would reject the one in the files */
+  async #readRenewed(files: CertificatesOptions): Promise<Credentials> {
+    const [current, renewed] = [this.#credentials, await readCredentials(files)];
+    if (files.asPeer === undefined || isSame(current, renewed)) return renewed;
+    check(renewed, files);
+    const { host: own } = files.asPeer;
+    const host = own !== undefined && namesHost(current.cert, own) ? own : undefined;
+    const use = { host, isClient: true, wallMs: this.#modules.clock.wallMs() };
+    const problem = await certificateProblem(renewed, use);
+    if (problem === undefined || (await certificateProblem(current, use)) !== undefined)
+      return renewed;
+    const hasMoved = host !== undefined && !namesHost(renewed.cert, host);
+    const move =
+      "to move the node, restart it after `kv member ok-to-stop --ignore-files`; otherwise ";
+    throw unusableFileError(files, "tlsCert", problem, hasMoved ? move + RENEW : RENEW);
+  }
+
   /**
    * Updates the expiry metric.
    * @returns the expiry date of the node's own certificate, as text
@@ -166,8 +212,21 @@ export function certificateNameOf(socket: Socket): string | undefined {
   return typeof name === "string" ? name : undefined;
 }
 
-function isValidNow({ validFrom, validTo }: X509Certificate): boolean {
-  return Date.parse(validFrom) <= Date.now() && Date.now() <= Date.parse(validTo);
+function isValidNow(certificate: X509Certificate): boolean {
+  return dateProblem(certificate, Date.now()) === undefined;
+}
+
+function loadedOf(pem: Credentials, before: LoadedCertificates | undefined): LoadedCertificates {
+  const chain = certificatesInChain(pem);
+  const cas = pem.ca === undefined ? [] : parseCertificates(pem.ca).map(factsOf);
+  const isRemoved = before?.cas.some((old) => !cas.some(({ keyId }) => keyId === old.keyId));
+  return {
+    certificate: factsOf(chain[0]),
+    hosts: hostsOf(chain[0]),
+    chain: chain.map((one) => factsOf(one).keyId),
+    cas,
+    hasRemovedCa: isRemoved === true || before?.hasRemovedCa === true,
+  };
 }
 
 async function readCredentials(files: Files): Promise<Credentials> {

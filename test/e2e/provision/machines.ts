@@ -16,7 +16,7 @@ const SCRIPT_TIMEOUT_MS = 600_000;
 /**
  * The manual's machines 10.0.0.1 to 10.0.0.5, and a workstation. Each is a home directory and a network namespace
  * without a default route. Three scripts stand in for programs: `ssh` runs its command in the machine's namespace and
- * home directory, `scp` is `cp` to that directory, and `sudo` only runs its arguments.
+ * home directory, `scp` is `cp` to or from that directory, and `sudo` only runs its arguments.
  */
 export class Machines implements Disposable {
   readonly #network = new Network(NUMBERS.map((number) => `n${number}`));
@@ -35,8 +35,8 @@ export class Machines implements Disposable {
       run("ip", "-n", namespaceOf(number), "address", "add", `10.0.0.${number}/24`, "dev", "eth0");
     }
     const scripts = {
-      ssh: `export HOME=${root}/$1; cd; exec nsenter --net=/run/netns/${namespaceOf("${1##*.}")} bash -ec "$2" </dev/null`,
-      scp: `exec cp "$1" "$2" "${root}/\${3%:}"`,
+      ssh: `[ "$1" != -t ] || shift; host=$1; shift; export HOME=${root}/$host; cd; exec nsenter --net=/run/netns/${namespaceOf("${host##*.}")} bash -ec "$*" </dev/null`,
+      scp: `case $2 in *:*) exec cp "$1" "${root}/\${2%:*}/\${2#*:}" "$3";; esac; exec cp "$1" "$2" "${root}/\${3%:}"`,
       sudo: 'exec "$@"',
     };
     for (const [name, text] of Object.entries(scripts))

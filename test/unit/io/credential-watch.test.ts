@@ -5,7 +5,7 @@ import { ANYBODY } from "../../../src/core/access/users.ts";
 import { watchCredentials } from "../../../src/node/io/credential-watch.ts";
 import { AppliedFiles } from "../../../src/node/io/files/watched-files.ts";
 import { statusVisibleTo } from "../../../src/node/http/response/cluster-json.ts";
-import { openSecret } from "../../../src/node/io/open-secret.ts";
+import { openSecret } from "../../../src/node/io/files/open-secret.ts";
 import { systemClock } from "../../../src/node/io/system-clock.ts";
 import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { folderPrefix } from "../../support/processes/leftovers.ts";
@@ -38,6 +38,7 @@ test("the status reports a missing or changed secret file, and only operators se
   await until({ unusable: [{ files: "secrets", reason: expect.stringContaining(secretFile) }] });
   const shown = statusVisibleTo({ ...ANYBODY, role: "reader" }, { credentials: status() });
   expect(shown.credentials?.unusable).toEqual([{ files: "secrets" }]);
+  expect(shown.credentials?.loaded).toBeUndefined();
 
   await writeFile(secretFile, "second");
   await until({ unusable: [], secretChanged: true });

@@ -3,7 +3,7 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { openSecret } from "../../../src/node/io/open-secret.ts";
+import { openSecret } from "../../../src/node/io/files/open-secret.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const NONE = {

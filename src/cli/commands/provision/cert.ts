@@ -1,26 +1,28 @@
-import { join } from "node:path";
-import { InvalidArgumentError } from "commander";
+import { InvalidArgumentError, type Command } from "commander";
+import { parseAddress } from "../../../core/address.ts";
 import { isLoopback } from "../../../core/config/parse-config.ts";
 import { messageOf } from "../../../core/errors.ts";
-import { EXIT } from "../../exit-code.ts";
+import { CliError, EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Output } from "../../output/output.ts";
 import { shellWord } from "../../output/quoting.ts";
 import { reportCertificates, type CertificateReport } from "../../provision/certificate-report.ts";
-import {
-  DAYS_DEFAULT,
-  DAYS_MAX,
-  issueCertificates,
-  readCa,
-  renewCaIfDue,
-} from "../../provision/certificates.ts";
-import { withInventory } from "../../provision/change-cluster.ts";
+import { DAYS_DEFAULT, DAYS_MAX, readCa, renewCaIfDue } from "../../provision/certificates.ts";
+import { changeCluster } from "../../provision/change-cluster.ts";
+import type { Context } from "../../provision/context.ts";
 import { ClusterDirectory, FILES } from "../../provision/cluster-directory.ts";
-import { installStep, stepsText } from "../../provision/install-steps.ts";
+import type { ClusterState } from "../../provision/cluster-state.ts";
+import { installStep, stepsText, updateStep } from "../../provision/install-steps.ts";
+import type { Inventory } from "../../provision/inventory.ts";
+import type { Shell } from "../../shell.ts";
 
 const DIRECTORY = "the directory that `kv init` created";
 
-export function addCertCommands(program: KvCommand): void {
+export function addCertCommands(program: KvCommand, shell: Shell): void {
+  const withContext =
+    <Flags>(action: (context: Context, flags: Flags) => Promise<number>) =>
+    (output: Output, path: string, flags: Flags, command: Command): Promise<number> =>
+      action({ directory: new ClusterDirectory(path), command, output, shell }, flags);
   const group = program
     .command("cert")
     .summary("show and renew certificates")
@@ -32,11 +34,11 @@ export function addCertCommands(program: KvCommand): void {
     .summary("show what expires when")
     .description(
       "Shows when each certificate in the directory expires, and the one that each node serves; also nginx's, if " +
-        "`kv init` had --proxy. Exits with 9 if one expires soon, is not installed, or cannot be checked.",
+        "`kv init` had --proxy. Exits with 9 if one expires soon, is invalid, missing or not installed, or cannot be checked.",
     )
     .option("--warn-days <DAYS>", "fail if a certificate expires within this time", parseDays, 30)
     .examples("kv cert show prod", "kv cert show prod --warn-days 90 -o json")
-    .run(show);
+    .run(withContext(show));
   group
     .command("renew")
     .argument("<DIR>", DIRECTORY)
@@ -52,61 +54,77 @@ export function addCertCommands(program: KvCommand): void {
       DAYS_DEFAULT,
     )
     .examples("kv cert renew prod")
-    .run(renew);
+    .run(withContext(renew));
 }
 
-async function show(
-  output: Output,
-  path: string,
-  flags: { readonly warnDays: number },
-): Promise<number> {
-  const directory = new ClusterDirectory(path);
-  const certificates = await reportCertificates(directory, flags.warnDays);
+async function show(context: Context, flags: { readonly warnDays: number }): Promise<number> {
+  const { directory, output } = context;
+  const certificates = await reportCertificates(context, flags.warnDays).catch((error: unknown) => {
+    // For this command, an outdated directory is a finding.
+    if (!(error instanceof CliError) || error.exitCode !== EXIT.conflict) throw error;
+    throw new CliError(EXIT.checkFailed, error.message, error.advice);
+  });
   const rows = certificates.map(({ name, address, expiresAt, servedExpiresAt, state }) => [
     name,
     address ?? "-",
-    ...[expiresAt, servedExpiresAt ?? "-"].map((time) => time.slice(0, 10)),
+    ...[expiresAt, servedExpiresAt].map((time) => time?.slice(0, 10) ?? "-"),
     state,
   ]);
   const head = ["NAME", "ADDRESS", "FILE EXPIRES", "SERVED EXPIRES", "STATE"];
   await output.list({ certificates }, certificates, () => output.table(head, rows));
   const problems = certificates.filter(({ state }) => state !== "ok");
-  for (const advice of new Set(problems.map((one) => adviceFor(one, path))))
+  for (const advice of new Set(problems.map((one) => adviceFor(one, directory))))
     await output.warn(advice);
   // Only a warning, because the CA's key may be kept offline.
   await readCa(directory).catch((error: unknown) =>
-    output.warn(`the certificates cannot be renewed here: ${messageOf(error)}`),
+    output.warn(
+      `the certificates cannot be renewed here: ${messageOf(error)}. ${error instanceof CliError ? (error.advice ?? "") : ""}`.trim(),
+    ),
   );
   return problems.length === 0 ? EXIT.ok : EXIT.checkFailed;
 }
 
-function adviceFor({ name, state, reason }: CertificateReport, path: string): string {
-  if (state === "unreachable") return `cannot check ${name}: ${reason}`;
-  if (state !== "not-installed") return `renew the certificates: kv cert renew ${shellWord(path)}`;
+function adviceFor(
+  { name, address, state, reason }: CertificateReport,
+  directory: ClusterDirectory,
+): string {
+  const path = shellWord(directory.path);
+  const place = address === null ? undefined : parseAddress(address);
+  if (state === "unreachable") {
+    const gone = name === "nginx" ? place?.host : name;
+    return `cannot check ${name}: ${reason}. Start it, or if it is gone: kv init ${path} --forget ${gone}`;
+  }
+  if (state === "missing") {
+    const command = directory.has(FILES.caKey) ? `kv init ${path} --update` : `kv rotate ${path}`;
+    return `${path} has no certificate for ${name}: ${command}`;
+  }
+  if (state === "invalid")
+    return `the certificate of ${name} ${reason}. Check the clock, then: kv cert renew ${path}`;
+  if (state !== "not-installed" || place === undefined)
+    return `renew the certificates: kv cert renew ${path}`;
   return name === "nginx"
-    ? `nginx serves another certificate: deploy ${join(path, FILES.nginxCert)} and reload it`
-    : `${name} serves other certificates: copy ${join(path, name)} to its machine and install it again`;
+    ? `nginx at ${place.host} serves another certificate: deploy ${directory.pathOf(FILES.nginxCert)} and ${FILES.nginxKey}, and reload it`
+    : `${name} serves other certificates: ${updateStep(directory, { ...place, id: name })}`;
 }
 
-/** Contacts no node and changes only certificates, so it also works after they have expired. */
-async function renew(
-  output: Output,
-  path: string,
-  { days }: { readonly days: number },
-): Promise<number> {
-  const directory = new ClusterDirectory(path);
-  const { nodes, caRenewed } = await withInventory(directory, async (inventory) => {
-    const isRenewed = await renewCaIfDue(directory);
-    const ca = await directory.read(FILES.ca);
-    for (const { id } of inventory.nodes) await directory.write(join(id, FILES.ca), ca);
-    await issueCertificates(directory, inventory, { days, isDue: () => true });
-    return { inventory, nodes: inventory.nodes, caRenewed: isRenewed };
-  });
+/** Also works if no node can be reached, as after the certificates have expired. */
+async function renew(context: Context, { days }: { readonly days: number }): Promise<number> {
+  const { directory, output } = context;
+  const { path } = directory;
+  let caRenewed = false;
+  const edit = async ({ inventory }: ClusterState): Promise<Inventory> => {
+    caRenewed = await renewCaIfDue(directory);
+    return inventory;
+  };
+  const {
+    inventory: { nodes },
+    configs,
+  } = await changeCluster(edit, context, { renewalDays: days });
   const caStep = `# The CA was renewed too: give ${directory.pathOf(FILES.ca)} to all clients, nginx and Prometheus.`;
   const next = [
     // A node on loopback runs from its bundle in this directory.
     ...nodes.filter((node) => !isLoopback(node)).map((node) => installStep(directory, node)),
-    `# Deploy and reload: ${directory.pathOf(FILES.nginxCert)}`,
+    `# Deploy and reload: ${[directory.pathOf(FILES.nginxCert), ...configs].join(", ")}`,
     ...(caRenewed ? [caStep] : []),
     `kv cert show ${shellWord(path)}`,
   ];

@@ -4,7 +4,8 @@ import { parseClusterId } from "../../../core/ids.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { shellWord } from "../../output/quoting.ts";
-import { changeCluster, type Context, type Outcome } from "../../provision/change-cluster.ts";
+import { changeCluster, type Outcome } from "../../provision/change-cluster.ts";
+import type { Context } from "../../provision/context.ts";
 import { ClusterDirectory, FILES } from "../../provision/cluster-directory.ts";
 import { createCluster } from "../../provision/create-cluster.ts";
 import { installStep, stepsText } from "../../provision/install-steps.ts";
@@ -22,11 +23,15 @@ import { asUsage } from "../../proxy/flags.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
 
-const MODES = ["add", "replace", "coordinator", "forget", "update"] as const;
+const MODES = ["add", "replace", "coordinator", "forget", "update", "recover"] as const;
 const PROXY_PORT = 8443;
 
 interface InitFlags
-  extends GlobalFlags, NodeFlags, Partial<Record<(typeof MODES)[number], boolean>> {
+  extends
+    GlobalFlags,
+    NodeFlags,
+    Partial<Record<Exclude<(typeof MODES)[number], "recover">, boolean>> {
+  readonly recover?: string;
   readonly coordinator?: boolean;
   readonly proxy?: readonly string[];
   readonly proxyPort?: number;
@@ -51,25 +56,31 @@ export function addInit(program: KvCommand, shell: Shell): void {
     .option("--add", "create bundles for new members")
     .option("--replace", "update bundles for new machines; NODE is ID or ID=HOST…")
     .option("--coordinator", "create bundles for coordinator-only nodes")
-    .option("--forget", "drop nodes that are not members from the files; NODE is ID")
+    .option("--forget", "drop nodes that are not members, or hosts of nginx; NODE is ID or HOST")
     .option("--update", "only update the files, as after `kv member rm` or with a new secret")
+    .option(
+      "--recover <BUNDLE>",
+      "rebuild a lost DIR on a member's machine, from its installed bundle; adds two users to the cluster",
+    )
     .option(
       "--bind <IP>",
       "where these nodes listen (default: HOST, or 0.0.0.0 if that is a name)",
       parseBind,
     )
     .option("--names <HOST,…>", "more names or addresses for these nodes' certificates", parseHosts)
-    .option("--proxy <HOST,…>", "nginx's names or addresses, besides localhost", parseHosts)
+    .option("--proxy <HOST,…>", "add names or addresses of nginx, besides localhost", parseHosts)
     .option("--proxy-port <PORT>", `nginx's HTTPS port (default: ${PROXY_PORT})`, parsePort)
     .examples(
       "kv init prod n1@a=10.0.0.1 n2@b=10.0.0.2 n3@c=kv3.example.com",
       "kv init prod --add n4@a=10.0.0.4",
       "kv init prod --replace n2=10.0.0.5",
+      "kv init prod --recover /etc/quorate",
     )
     .run(async (output, path: string, texts: string[], _flags: unknown, command: Command) => {
       const flags = command.optsWithGlobals<InitFlags>();
       const context = { directory: new ClusterDirectory(path), command, output, shell };
       const isNew = modeOf(flags, texts) === undefined;
+      if (flags.recover !== undefined) return recover(flags.recover, flags, context);
       const result = await (isNew ? create : change)(texts, flags, context);
       const { name: cluster, profile } = result.inventory;
       const next = nextSteps(context.directory, result);
@@ -84,7 +95,7 @@ export function addInit(program: KvCommand, shell: Shell): void {
 }
 
 function modeOf(flags: InitFlags, texts: readonly string[]): string | undefined {
-  const [mode, other] = MODES.filter((one) => flags[one] === true);
+  const [mode, other] = MODES.filter((one) => flags[one] !== undefined);
   if (other !== undefined)
     throw new CliError(EXIT.usage, `--${mode} and --${other} need separate calls`);
   if (mode === "update" && (texts[0] ?? flags.bind ?? flags.names) !== undefined)
@@ -93,7 +104,12 @@ function modeOf(flags: InitFlags, texts: readonly string[]): string | undefined 
       "--update takes no NODE, --bind or --names; use --replace ID",
       "That changes only the bundle. A running node keeps its data when you install it again.",
     );
-  if (mode !== "update" && texts.length === 0)
+  if (mode === "recover" && (texts[0] ?? flags.bind ?? flags.names) !== undefined)
+    throw new CliError(
+      EXIT.usage,
+      "--recover takes no NODE, --bind or --names: the nodes report them",
+    );
+  if (mode !== "update" && mode !== "recover" && texts.length === 0)
     throw new CliError(EXIT.usage, `no node is given; write each as ${NODE_FORM}`);
   return mode;
 }
@@ -121,6 +137,28 @@ async function create(
   return { inventory, kv, nodes, configs: [] };
 }
 
+async function recover(source: string, flags: InitFlags, context: Context): Promise<number> {
+  const { directory, output } = context;
+  const { profile, proxy: hosts = [], proxyPort: port = PROXY_PORT } = flags;
+  const { recoverCluster } = await import("../../provision/recover-cluster.ts");
+  const { inventory, formerUsers } = await recoverCluster(
+    source,
+    { profile, proxy: { hosts, port } },
+    context,
+  );
+  const ids = inventory.nodes.map(({ id }) => id).join(", ");
+  const next = [
+    `# Move ${directory.path} to your workstation, and continue there.`,
+    `kv rotate ${shellWord(basename(resolve(directory.path)))}`,
+    ...formerUsers.map((user) => `# Once nothing uses its token: kv user rm ${user}`),
+  ];
+  const summary = `Rebuilt ${directory.path} for ${ids}, with new tokens and a new CA.`;
+  if (output.forPrograms)
+    await output.json({ cluster: inventory.name, profile: inventory.profile, next });
+  else await output.data(stepsText(summary, next));
+  return EXIT.ok;
+}
+
 async function change(
   texts: readonly string[],
   flags: InitFlags,
@@ -128,17 +166,24 @@ async function change(
 ): Promise<Result> {
   const { directory } = context;
   let nodes: readonly InventoryNode[] = [];
-  const outcome = await changeCluster((current) => {
-    const { proxy: hosts = current.proxy.hosts, proxyPort: port = current.proxy.port } = flags;
+  const outcome = await changeCluster(async ({ inventory: current }) => {
+    const { proxy: added = [], proxyPort: port = current.proxy.port } = flags;
+    const hosts = [...new Set([...current.proxy.hosts, ...added])];
     const inventory = { ...current, proxy: { hosts, port } };
     if (flags.forget === true) return without(inventory, texts);
     if (flags.replace === true) {
       nodes = texts.map((text) => replacement(inventory, text, flags));
       checkNodes(nodes);
-      return {
-        ...inventory,
-        nodes: current.nodes.map((old) => nodes.find(({ id }) => id === old.id) ?? old),
-      };
+      const all = new Map(current.nodes.map((node) => [node.id, node]));
+      for (const node of nodes) {
+        const dropped = all.get(node.id)?.names.filter((name) => !node.names.includes(name)) ?? [];
+        if (dropped.length > 0)
+          await context.output.warn(
+            `the certificate of ${node.id} loses ${dropped.join(", ")}; to keep a name, repeat it in --names`,
+          );
+        all.set(node.id, node);
+      }
+      return { ...inventory, nodes: [...all.values()] };
     }
     const isListed = (id: string): boolean => current.nodes.some((node) => node.id === id);
     nodes = newNodes(
@@ -151,7 +196,10 @@ async function change(
     const path = directory.pathOf(leftover.id);
     throw new CliError(EXIT.usage, `${path} already exists`, "Move it away, or choose another id.");
   }, context);
-  const certificate = flags.proxy === undefined ? [] : [directory.pathOf(FILES.nginxCert)];
+  const isChanged =
+    flags.proxy !== undefined ||
+    outcome.inventory.proxy.hosts.length !== outcome.state.inventory.proxy.hosts.length;
+  const certificate = isChanged ? [directory.pathOf(FILES.nginxCert)] : [];
   return { ...outcome, nodes, configs: [...certificate, ...outcome.configs] };
 }
 

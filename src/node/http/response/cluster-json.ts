@@ -118,7 +118,7 @@ export function statusVisibleTo(
   };
   if (rest.credentials !== undefined && user.role !== "operator") {
     const unusable = rest.credentials.unusable.map(({ files }) => ({ files }));
-    rest.credentials = { ...rest.credentials, unusable };
+    rest.credentials = { ...rest.credentials, unusable, loaded: undefined };
   }
   const status = salvageLoss === undefined ? rest : { ...rest, salvageLoss };
   return visible.length === 0 ? status : { ...status, mirrors: visible };

@@ -3,7 +3,7 @@ import { chmodSync, cpSync, readFileSync, rmSync, statSync, symlinkSync } from "
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { ROTATION_COMPLETE } from "../../../../src/core/config/config.ts";
 import type { InstallOptions } from "../../../../src/cli/install/install.ts";
 import { UNIT_FILE } from "../../../../src/cli/install/unit.ts";
@@ -87,6 +87,51 @@ describe.skipIf(!needs("openssl"))("kv install", () => {
     setCertificate(old);
     await expectRefusal(/older than the installed one/);
     expect(await machine.install({ skipCheck: "certificate" })).toContain("node.pem");
+  });
+
+  test("refuses an earlier revision of the bundle, and names the options that it replaces", async () => {
+    machine.write("bundle/revision", "2027-02-01T00:00:00.000Z b\n");
+    setOptions({ logLevel: "debug" });
+    await machine.install();
+    setOptions({});
+    machine.write("bundle/revision", "2027-01-01T00:00:00.000Z a\n");
+    await expectRefusal(/bundle is older than the installed one/);
+    rmSync(join(machine.root, "bundle/revision"));
+    await expectRefusal(/bundle is older than the installed one/);
+    expect(await machine.install({ skipCheck: "certificate" })).toContain(
+      "replaces logLevel=debug",
+    );
+  });
+
+  test("keeps the installed key pair for a bundle without one", async () => {
+    const { key } = setCertificate();
+    await machine.install();
+    for (const name of ["node.pem", "node.key"]) rmSync(join(machine.root, "bundle", name));
+    expect(await machine.install()).toContain("no restart");
+    expect(machine.read("etc/quorate/node.key")).toBe(readFileSync(key, "utf8"));
+  });
+
+  test("refuses a certificate that peers would reject", async () => {
+    setOptions({ peers: `n1=127.0.0.1:${ports[1]},n2=127.0.0.1:1` });
+    setCertificate(authority.issue("IP:127.0.0.2"));
+    await expectRefusal(/is not for 127.0.0.1.*kv cert renew/);
+    setCertificate(CertificateAuthority.create(temporaryFolder(), "other").issue("IP:127.0.0.1"));
+    await expectRefusal(/fails a TLS handshake/);
+    setCertificate();
+    const now = vi.spyOn(Date, "now").mockReturnValue(Date.now() - 86_400_000);
+    await expectRefusal(/is not valid before/).finally(() => now.mockRestore());
+  });
+
+  test("never advises moving the data of a running node", async () => {
+    await machine.install();
+    machine.write("var/lib/quorate/db/OWNER", "prod/n1\n");
+    authority = CertificateAuthority.create(temporaryFolder(), "ca");
+    setCertificate();
+    for (const clusterId of ["prod", "prod2"]) {
+      setOptions({ clusterId });
+      await expectRefusal(/--recover/);
+      await expect(machine.install()).rejects.not.toThrow(/away/);
+    }
   });
 
   test("leaves the restart for new options to the operator, and asks until it has happened", async () => {

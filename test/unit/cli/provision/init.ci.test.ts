@@ -5,9 +5,11 @@ import { join } from "node:path";
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { BUNDLE_FILES, bundleOptions, readBundle } from "../../../../src/cli/provision/bundle.ts";
 import { parseServeOptions } from "../../../../src/cli/serve-options.ts";
-import { openSecret } from "../../../../src/node/io/open-secret.ts";
+import { openSecret } from "../../../../src/node/io/files/open-secret.ts";
 import { freePorts } from "../../../support/processes/free-ports.ts";
 import { kv, type RunOptions } from "../../../support/processes/shell.ts";
+import { needs } from "../../../support/needs.ts";
+import { run as runProgram } from "../../../support/processes/run.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
 const DAY_MS = 86_400_000;
@@ -25,6 +27,8 @@ async function run(line: string, expected = 0, options: RunOptions = {}): Promis
   expect({ exitCode, stderr }).toEqual({ exitCode: expected, stderr });
   return stdout.toString() + stderr;
 }
+/** A node on a loopback port where nothing listens. */
+const idleNode = async (): Promise<string> => `127.0.0.1:${(await freePorts(1))[0]}:1`;
 const read = (file: string): string => readFileSync(join(prod, file), "utf8");
 const write = (file: string, text: string): void => writeFileSync(join(prod, file), text);
 const certificate = (file: string): X509Certificate => new X509Certificate(read(file));
@@ -38,7 +42,9 @@ test("all files are private and ignored by Git, and no bundle has the CA's key o
   await run("init DIR 192.0.2.1");
   expect([".", ...entries()].filter((file) => statSync(join(prod, file)).mode & 0o077)).toEqual([]);
   expect(read(".gitignore")).toMatch(/^\*$/m);
-  expect(new Set(readdirSync(join(prod, "n1")))).toEqual(new Set(Object.values(BUNDLE_FILES)));
+  expect(new Set(readdirSync(join(prod, "n1")))).toEqual(
+    new Set([...Object.values(BUNDLE_FILES), "revision"]),
+  );
   for (const secret of ["ca.key", "operator.token", "prometheus.token"])
     expect(
       Object.values(contents()).filter((text) => text.includes(read(secret).trim())),
@@ -48,7 +54,6 @@ test("all files are private and ignored by Git, and no bundle has the CA's key o
 
 test("certificates name their hosts, expire on different days, and stay within 825 days", async () => {
   await run("init DIR 2001:DB8:0::1:0 n1=192.0.2.1 KV3.example.com --names kv.example.com");
-  await run("cert renew DIR --days 820");
   const all = ["n1", "n2", "n3"].map((id) => certificate(`${id}/node.pem`));
   expect([
     all[0]?.checkIP("192.0.2.1"),
@@ -57,6 +62,9 @@ test("certificates name their hosts, expire on different days, and stay within 8
     all[2]?.checkHost("kv.example.com"),
   ]).not.toContain(undefined);
   expect(new Set(all.map(({ validTo }) => validTo.slice(0, 6))).size).toBe(3);
+  rmSync(prod, { recursive: true });
+  expect(await run(`init DIR ${await idleNode()}`)).toContain("--recover");
+  await run("cert renew DIR --days 820");
   const { validFrom, validTo } = certificate("nginx.pem");
   expect(Date.parse(validFrom)).toBeLessThan(Date.now() - DAY_MS / 2);
   expect(Date.parse(validTo) - Date.parse(validFrom)).toBeLessThan(825 * DAY_MS);
@@ -109,18 +117,24 @@ test("another cluster's profile is kept, and stays the default", async () => {
 
 test("a renewal changes only certificates, and an old CA stays compatible with the renewed one", async () => {
   const now = vi.spyOn(Date, "now").mockReturnValue(Date.now() - 3_000 * DAY_MS);
-  await run("init DIR 192.0.2.1").finally(() => now.mockRestore());
+  await run(`init DIR ${await idleNode()}`).finally(() => now.mockRestore());
   const [before, oldCa] = [contents(), certificate("ca.pem")];
   expect(await run("cert renew DIR")).toContain("The CA was renewed");
   const changed = Object.keys(before).filter((file) => read(file) !== before[file]);
-  expect(changed.toSorted()).toEqual(["ca.pem", "n1/ca.pem", "n1/node.pem", "nginx.pem"]);
+  expect(changed.toSorted()).toEqual([
+    "ca.pem",
+    "n1/ca.pem",
+    "n1/node.pem",
+    "n1/revision",
+    "nginx.pem",
+  ]);
   const leaf = certificate("n1/node.pem");
   expect(leaf.checkIssued(oldCa) && leaf.verify(oldCa.publicKey)).toBe(true);
   expect(await run("cert renew DIR")).not.toContain("The CA was renewed");
 });
 
 test("in a CA rotation, the new CA signs, and a deleted key is replaced", async () => {
-  await run("init DIR 192.0.2.1");
+  await run(`init DIR ${await idleNode()}`);
   await run("init DIR/next 192.0.2.1");
   const leaked = read("n1/node.key");
   write("ca.pem", read("ca.pem") + read("next/ca.pem"));
@@ -178,6 +192,60 @@ describe("a later call", () => {
     });
     expect(read(PROFILES)).toContain(`"https://mine,https://${second}"`);
     for (const file of ["nginx.conf.new", "prometheus.yml"]) expect(read(file)).toContain(second);
+  });
+
+  test("adds a name of nginx to the earlier ones, forgets one on request, and names what a node loses", async () => {
+    const port = second.split(":")[1];
+    await run(`init DIR --update --proxy 127.0.0.2 --proxy-port ${port}`);
+    await run("init DIR --update --proxy 127.0.0.3");
+    expect(certificate("nginx.pem").subjectAltName).toMatch(/127.0.0.2.*127.0.0.3/);
+    expect(await run("init DIR --forget 127.0.0.2")).toContain("nginx.pem");
+    expect(certificate("nginx.pem").subjectAltName).toMatch(/^IP Address:127.0.0.3/);
+    await run("init DIR --replace n1 --names a.test");
+    expect(await run("init DIR --replace n1 --names b.test")).toContain("n1 loses a.test");
+  });
+
+  test("from a clock that is ahead fails `kv cert show`, until the next renewal", async () => {
+    const now = vi.spyOn(Date, "now").mockReturnValue(Date.now() + 3_000 * DAY_MS);
+    await run("cert renew DIR").finally(() => now.mockRestore());
+    expect(await run("cert show DIR", 9)).toMatch(/n1 is not valid before.*kv cert renew/);
+    const revision = read("n1/revision");
+    await run("cert renew DIR");
+    expect(await run("cert show DIR", 9)).not.toContain("invalid");
+    expect(read("n1/revision").slice(0, 24) > revision.slice(0, 24)).toBe(true);
+  });
+
+  describe.skipIf(!needs("openssl"))("with the operator's own CA", () => {
+    const useCa = (days: number, ...extensions: readonly string[]): void => {
+      const request = `req -x509 -key ${prod}/ca.key -days ${days} -subj /CN=Own -out ${prod}/ca.pem`;
+      runProgram("openssl", ...request.split(" "), ...extensions.flatMap((it) => ["-addext", it]));
+    };
+
+    test.for([3_650, 100])("of %i days keeps that CA's key identifier", async (days) => {
+      useCa(days, "subjectKeyIdentifier=0102030405", "authorityKeyIdentifier=none");
+      const original = certificate("ca.pem");
+      await run("cert renew DIR");
+      for (const ca of [original, certificate("n1/ca.pem")])
+        expect(certificate("n1/node.pem").checkIssued(ca)).toBe(true);
+    });
+
+    test.for([
+      "basicConstraints=critical,CA:FALSE",
+      "nameConstraints=critical,permitted;DNS:example.com",
+      "extendedKeyUsage=serverAuth",
+    ])("that has %s writes no certificate that peers would reject", async (extension) => {
+      const before = read("n1/node.pem");
+      useCa(100, extension);
+      expect(await run("cert renew DIR", 2)).toMatch(/was not written[^]+kv rotate/);
+      expect(read("n1/node.pem")).toBe(before);
+    });
+  });
+
+  test("of `kv rotate` changes nothing while no node responds", async () => {
+    const before = contents();
+    expect(await run("rotate DIR --start secret,ca", 8)).toContain("no node has reported");
+    expect(await run("rotate DIR --start key", 2)).toContain("secret, ca or secret,ca");
+    expect(contents()).toEqual(before);
   });
 
   test("replaces a bundle's secret only in a rotation", async () => {

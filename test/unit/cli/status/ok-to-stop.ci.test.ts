@@ -145,6 +145,37 @@ describe("kv member ok-to-stop checks that the node could rejoin", () => {
     expect(await check("n3 --ignore-files", reports({}, each))).toEqual([0, "ok to stop n3\n"]);
   });
 
+  const rotating = (secrets: string[], nextSecrets: string[], issuer = "A", cas = ["A"]) => {
+    const facts = { subject: "", fingerprint: "", keyId: "", validFromMs: 0, validToMs: 0 };
+    const trusted = cas.map((keyId) => ({ ...facts, keyId }));
+    const tls = {
+      certificate: facts,
+      hosts: [],
+      chain: [issuer],
+      cas: trusted,
+      hasRemovedCa: false,
+    };
+    return credentials({ loaded: { secrets, nextSecrets, tls } });
+  };
+
+  test.each([
+    ["ok to stop n3", 0, rotating(["old"], ["new", "old"], "A", ["A", "B"])],
+    ["n3 would restart with no secret that n1 accepts", 9, rotating(["new", "old"], ["new"])],
+    [
+      "n1 does not trust the CA of the certificate of n3",
+      9,
+      rotating(["old"], ["old"], "B", ["A", "B"]),
+    ],
+    [
+      "n3 does not trust the CA of the certificate of n1",
+      9,
+      rotating(["old"], ["old"], "B", ["B"]),
+    ],
+  ])("in a rotation that the others have not begun, it says '%s'", async (text, exitCode, n3) => {
+    const response = reports(rotating(["old"], ["old"]), { n3 });
+    expect(await check("n3", response)).toEqual([exitCode, expect.stringContaining(text)]);
+  });
+
   test("a certificate that the CA has not signed also fails the status", () => {
     const status = { node: "n3", members: [{ id: "n1" }], ...credentials({ trusted: false }) };
     expect(credentialProblems(status as unknown as ClusterStatus)).toMatchObject([

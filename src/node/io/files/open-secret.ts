@@ -1,7 +1,8 @@
+import { createHmac } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import { ClusterSecret } from "../../core/access/cluster-secret.ts";
-import { flagOf, NO_SECRET, ROTATION_COMPLETE, type Config } from "../../core/config/config.ts";
-import { KvError } from "../../core/errors.ts";
+import { ClusterSecret, type Secret } from "../../../core/access/cluster-secret.ts";
+import { flagOf, NO_SECRET, ROTATION_COMPLETE, type Config } from "../../../core/config/config.ts";
+import { KvError } from "../../../core/errors.ts";
 
 type Options = Pick<Config, "secret" | "secretFile" | "secretFormer" | "secretFormerFile">;
 
@@ -21,6 +22,13 @@ export async function openSecret(options: Options): Promise<ClusterSecret> {
   }
   // `--secret-former none` accepts peers without a secret, while a cluster gets its first one.
   return new ClusterSecret(current, options.secretFormer === NO_SECRET ? undefined : previous);
+}
+
+/** A guess can be checked against these, as it can against every token that the secret signs. */
+export function secretFingerprints(secrets: readonly Secret[]): readonly string[] {
+  return secrets.map((secret = "") =>
+    createHmac("sha256", secret).update("fingerprint").digest("hex").slice(0, 16),
+  );
 }
 
 async function textOf(

@@ -1,0 +1,280 @@
+// The directory is a copy of the cluster's state, and may be a year old. So every command first queries the cluster,
+// adopts what has changed since, and refuses to go on if the directory lacks a later secret or CA.
+import { X509Certificate } from "node:crypto";
+import type { ClusterStatus, KvClient } from "../../client/client.ts";
+import { parseAddress, type Address } from "../../core/address.ts";
+import { KvError } from "../../core/errors.ts";
+import type { EndpointReport } from "../../health/report.ts";
+import type { ClusterSnapshot, NodeReport } from "../../health/restart/ok-to-stop.ts";
+import { hostsOf } from "../../node/io/files/certificate-chain.ts";
+import { secretFingerprints } from "../../node/io/files/open-secret.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import { freshSnapshot } from "../member/ok-to-stop.ts";
+import { openClient } from "../open-client.ts";
+import { shellWord } from "../output/quoting.ts";
+import { explicitFlags } from "../settings/apply.ts";
+import { examine } from "../status/examine.ts";
+import { canonicalHost, readCertificates } from "./bundle.ts";
+import { undoesCaChange } from "./ca-order.ts";
+import { certFileOf, factsIn, IMPLIED_HOSTS } from "./certificates.ts";
+import type { Context } from "./context.ts";
+import { FILES, REBUILD, type ClusterDirectory } from "./cluster-directory.ts";
+import { asPeer, endpointOf, isMember, type Inventory, type InventoryNode } from "./inventory.ts";
+import { servedCertificate } from "./served-certificate.ts";
+import { defaultBind } from "./write-bundles.ts";
+
+const QUERY_TIMEOUT_MS = 3_000;
+/** Well within the day by which certificates are backdated. */
+const CLOCK_OFFSET_MS_MAX = 3_600_000;
+
+export interface ClusterState {
+  readonly inventory: Inventory;
+  /** Undefined if no node is ready. */
+  readonly snapshot: ClusterSnapshot | undefined;
+  /** The nodes, and "nginx", that serve a later certificate than the directory has. */
+  readonly ahead: readonly string[];
+}
+
+export function openClusterClient(
+  { nodes }: Inventory,
+  { directory, command }: Context,
+): Promise<KvClient> {
+  const flag = (name: "cert" | "key" | "tokenFile"): string | undefined =>
+    explicitFlags(command).get(name)?.toString();
+  const ca = directory.pathOf(FILES.ca);
+  const open = (tokenFile: string | undefined): Promise<KvClient> =>
+    openClient({
+      endpoints: nodes.map(endpointOf).join(),
+      ca,
+      cert: flag("cert"),
+      key: flag("key"),
+      tokenFile,
+    });
+  if (flag("tokenFile") !== undefined) return open(flag("tokenFile"));
+  // The token may be kept elsewhere. The nodes then confirm nothing, which the caller reports.
+  return open(directory.pathOf(FILES.operatorToken)).catch(() => open(undefined));
+}
+
+/** Changes no file. @throws CliError if the directory is too old to be used */
+export async function queryCluster(
+  client: KvClient,
+  before: Inventory,
+  context: Context,
+): Promise<ClusterState> {
+  const { signal } = context.shell;
+  const options = { timeoutMs: QUERY_TIMEOUT_MS, signal };
+  const [reports, proxyHosts] = await Promise.all([
+    Promise.all(before.nodes.map((node) => examine(client, endpointOf(node), options))),
+    laterProxyHosts(before, context.directory),
+  ]);
+  // A ready node has a current configuration. Any other may be outdated, or know only its own --peers.
+  const ready = reports.filter(({ state }) => state === "ready").map(({ endpoint }) => endpoint);
+  const snapshot = await (
+    ready.length === 0 ? undefined : freshSnapshot(client, ready, signal)
+  )?.catch((error: unknown) => {
+    if (error instanceof KvError && !signal.aborted) return undefined;
+    throw error;
+  });
+  const state =
+    snapshot === undefined
+      ? { inventory: await assumed(before, reports, context), snapshot, ahead: [] }
+      : await adopt(before, snapshot, context);
+  if (proxyHosts === undefined) return state;
+  const proxy = { ...before.proxy, hosts: [...new Set([...before.proxy.hosts, ...proxyHosts])] };
+  return { ...state, inventory: { ...state.inventory, proxy }, ahead: [...state.ahead, "nginx"] };
+}
+
+/**
+ * Takes the members from the cluster, and each node's addresses from whichever has the later certificate.
+ * @param files the draft, while the directory is being rebuilt
+ */
+export async function adopt(
+  before: Inventory,
+  snapshot: ClusterSnapshot,
+  { directory, output }: Context,
+  files = directory,
+): Promise<ClusterState> {
+  const advice = files === directory ? REBUILD : "Run the command on that node's machine instead.";
+  await checkCurrent(files, snapshot, {
+    name: files === directory ? directory.path : "this bundle",
+    advice,
+  });
+  const members = snapshot.source.members.map(({ id, zone, peerAddress }) => ({
+    id,
+    zone: zone ?? undefined,
+    peerAddress,
+  }));
+  const nodes = new Map(before.nodes.map((node) => [node.id, node]));
+  for (const { id } of before.members) {
+    if (!isMember({ members }, id) && nodes.delete(id))
+      await output.note(`${id} has left the cluster; ${directory.pathOf(id)} is no longer needed`);
+  }
+  const ahead: string[] = [];
+  for (const report of snapshot.nodes) {
+    const node = reportedNode(report);
+    if (node === undefined) continue;
+    const [own] = nodes.has(node.id) ? await factsIn(directory, certFileOf(node.id)) : [];
+    const served = report.status?.credentials?.loaded?.tls?.certificate;
+    if (own !== undefined && own.validFromMs >= (served?.validFromMs ?? 0)) continue;
+    if (own !== undefined || (!nodes.has(node.id) && before.nodes.length > 0))
+      await output.note(`${node.id} at ${node.host} was installed from another directory`);
+    nodes.set(node.id, node);
+    ahead.push(node.id);
+  }
+  for (const { id } of members.filter((member) => !nodes.has(member.id))) {
+    await output.warn(
+      `the member ${id} has no bundle, and is down or runs an earlier release. Start or upgrade it, or run \`kv init ${shellWord(directory.path)} --replace ${id}=HOST\`.`,
+    );
+  }
+  const { expiresAt, expiresInMs = 0 } = snapshot.source.credentials?.certificate ?? {};
+  const nodeMs = expiresAt === undefined ? Date.now() : Date.parse(expiresAt) - expiresInMs;
+  if (Math.abs(Date.now() - nodeMs) > CLOCK_OFFSET_MS_MAX) {
+    await output.warn(
+      `the nodes may reject certificates from this machine, because their time is ${new Date(nodeMs).toISOString()}. Correct the clock, and run \`kv cert renew ${shellWord(directory.path)}\`.`,
+    );
+  }
+  const zoned = [...nodes.values()].map((node) => ({
+    ...node,
+    zone: (members.find(({ id }) => id === node.id) ?? node).zone,
+  }));
+  return { inventory: { ...before, members, nodes: zoned }, snapshot, ahead };
+}
+
+/** A coordinator-only node adds a random suffix to its id, and keeps only the first 24 characters. */
+export function bundleIdOf({ node, status }: NodeReport): string {
+  if (status?.role !== "coordinator") return node;
+  const id = node.replace(/-[\da-f]+$/, "");
+  const certified = certifiedId(status);
+  return certified?.slice(0, 24) === id ? certified : id;
+}
+
+function certifiedId({ credentials }: ClusterStatus): string | undefined {
+  return /^CN=Quorate node (.+)/.exec(credentials?.loaded?.tls?.certificate.subject ?? "")?.[1];
+}
+
+/** @returns undefined if the node does not say enough, or is a coordinator-only node that was set up by hand */
+function reportedNode(report: NodeReport): InventoryNode | undefined {
+  const { status, process } = report;
+  const { tls, peerAddress } = status?.credentials?.loaded ?? {};
+  if (!status || process === undefined || tls === undefined) return undefined;
+  const id = bundleIdOf(report);
+  const peer = peerAddress === undefined ? undefined : parseAddress(peerAddress);
+  if (peer === undefined && certifiedId(status) !== id) return undefined;
+  const host = canonicalHost(peer?.host ?? tls.hosts[0] ?? "");
+  const listen = parseAddress(process.address);
+  return {
+    id,
+    zone: undefined,
+    host,
+    port: listen.port,
+    peerPort: peer?.port,
+    bind: listen.host === defaultBind(host) ? undefined : listen.host,
+    names: tls.hosts.map(canonicalHost).filter((it) => ![host, ...IMPLIED_HOSTS.node].includes(it)),
+  };
+}
+
+/** Bundles from a directory that fails this check would cut a member off, or bring back a retired secret or CA. */
+async function checkCurrent(
+  directory: ClusterDirectory,
+  { nodes }: ClusterSnapshot,
+  { name, advice }: { readonly name: string; readonly advice: string },
+): Promise<void> {
+  const secrets = await secretsIn(directory);
+  const cas = await factsIn(directory, FILES.ca);
+  const members = nodes.flatMap(({ node, status }) => {
+    const loaded = status?.credentials?.loaded;
+    return loaded === undefined || status?.role === "coordinator" ? [] : { node, ...loaded };
+  });
+  for (const { node, secrets: inUse, nextSecrets = [], tls } of members) {
+    if ([inUse[0], nextSecrets[0]].some((it) => it !== undefined && !secrets.includes(it))) {
+      const byHand = `If you are changing the secret by hand, keep the old one in ${FILES.formerSecret} until every node has restarted.`;
+      throw new CliError(
+        EXIT.conflict,
+        `${node} has a secret that ${name} lacks`,
+        `${advice} ${byHand}`,
+      );
+    }
+    if (undoesCaChange(cas, tls?.cas ?? []))
+      throw new CliError(EXIT.conflict, `${node} has a later CA file than ${name}`, advice);
+  }
+  const lists = members.flatMap((it) => [it.secrets.join(), it.nextSecrets?.join()]);
+  if (secrets.length > 1 && lists.length > 0 && lists.every((list) => list === secrets[0]))
+    throw new CliError(
+      EXIT.conflict,
+      `the cluster has retired the former secret of ${name}`,
+      `Delete its file ${FILES.formerSecret}.`,
+    );
+}
+
+/** The fingerprints of the directory's secrets, as a node reports them. */
+export async function secretsIn(directory: ClusterDirectory): Promise<readonly string[]> {
+  const texts = [
+    await directory.read(FILES.secret),
+    await directory.readOptional(FILES.formerSecret),
+  ];
+  return secretFingerprints(texts.flatMap((text) => text?.trim() ?? []));
+}
+
+/** Without a quorum, a surviving member still knows which nodes have joined. */
+async function assumed(
+  before: Inventory,
+  reports: readonly EndpointReport[],
+  { directory, output }: Context,
+): Promise<Inventory> {
+  const refusing = before.nodes.filter((_, at) => reports[at]?.state === "refused");
+  const served = await Promise.all(refusing.map((node) => servedBy(node, directory)));
+  if (
+    served.length > 0 &&
+    served.every((it) => it === "foreign") &&
+    reports.every((it) => !it.status)
+  ) {
+    const ids = refusing.map(({ id }) => id).join(", ");
+    const message = `the certificates of ${ids} are from a CA that ${directory.path} lacks`;
+    throw new CliError(EXIT.conflict, message, REBUILD);
+  }
+  const reported = reports.flatMap(({ status }) =>
+    status && isMember(before, status.node) ? status.members : [],
+  );
+  const joined = before.nodes
+    .flatMap(asPeer)
+    .filter(({ id }) => !isMember(before, id) && reported.some((one) => one.id === id));
+  const members = [...before.members, ...joined];
+  const ids = members.map(({ id }) => id).join(", ");
+  const cause = reports.find(({ state }) => state !== "unreachable") ?? reports[0];
+  const advice =
+    cause?.state === "refused" && !/certificate/i.test(cause.reason ?? "")
+      ? ". Pass a current token with --token-file."
+      : "";
+  await output.warn(
+    `assuming that the members are ${ids}, because no node confirmed them (${cause?.endpoint}: ${cause?.reason ?? "not ready"})${advice}`,
+  );
+  return { ...before, members };
+}
+
+/** @returns undefined unless nginx serves a later certificate than the directory has */
+async function laterProxyHosts(
+  { proxy }: Inventory,
+  directory: ClusterDirectory,
+): Promise<readonly string[] | undefined> {
+  const [own] = await factsIn(directory, FILES.nginxCert);
+  const served = await Promise.all(
+    proxy.hosts.map((host) => servedBy({ ...proxy, host }, directory)),
+  );
+  const later = served
+    .filter((one) => one instanceof X509Certificate)
+    .filter(({ validFrom }) => Date.parse(validFrom) > (own?.validFromMs ?? 0));
+  const hosts = later.flatMap(hostsOf).map(canonicalHost);
+  return later.length === 0 ? undefined : hosts.filter((it) => !IMPLIED_HOSTS.nginx.includes(it));
+}
+
+/** The certificate at this address, if one of the directory's CAs has signed it. */
+export async function servedBy(
+  address: Address,
+  directory: ClusterDirectory,
+): Promise<X509Certificate | "foreign" | "unreachable"> {
+  const served = await servedCertificate(address).catch(() => undefined);
+  if (served === undefined) return "unreachable";
+  const certificate = new X509Certificate(served.raw);
+  const cas = await readCertificates(directory.pathOf(FILES.ca));
+  return cas.some((ca) => certificate.verify(ca.publicKey)) ? certificate : "foreign";
+}

@@ -1,0 +1,304 @@
+// Rotates the secret and the CA. The directory's files say which stage is wanted, and the nodes report what they use:
+//
+//     stage   secret                    CA
+//     accept  secret and secret-former  ca.pem has both; ca-next.key waits
+//     switch                            ca.key is the new key, and signs all certificates; ca-former.pem names the old
+//     retire  no secret-former          ca.pem has only the new one
+//
+// Invariant: the directory enters a stage only when every node has completed the one before. Otherwise a node could
+// present a certificate that a peer does not trust yet, or drop the only secret that a peer has.
+import { createPublicKey, randomBytes, type X509Certificate } from "node:crypto";
+import type { LoadedCertificates, LoadedCredentials } from "../../core/access/credential-status.ts";
+import { assert } from "../../core/assert.ts";
+import { listed } from "../../health/names.ts";
+import {
+  checkStop,
+  withRestartCheck,
+  type ClusterSnapshot,
+  type NodeReport,
+} from "../../health/restart/ok-to-stop.ts";
+import { factsOf } from "../../node/io/files/certificate-chain.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import { requireCheckable } from "../member/ok-to-stop.ts";
+import { shellWord } from "../output/quoting.ts";
+import { readCertificates } from "./bundle.ts";
+import { generationOf } from "./ca-order.ts";
+import { addNextCa, certFileOf, factsIn, readCa, serversOf } from "./certificates.ts";
+import { changeCluster } from "./change-cluster.ts";
+import type { Context } from "./context.ts";
+import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
+import { bundleIdOf, secretsIn, servedBy, type ClusterState } from "./cluster-state.ts";
+import { restartStep, updateStep } from "./install-steps.ts";
+import type { Inventory, InventoryNode } from "./inventory.ts";
+
+/** Clients hold causal contexts, session tokens and cursors that the former secret has signed. */
+const RETIRE_AFTER_SECONDS = 86_400;
+
+export interface RotateFlags {
+  readonly start?: readonly ("secret" | "ca")[];
+  readonly clientsReady?: boolean;
+  readonly retireNow?: boolean;
+  readonly without?: readonly string[];
+  readonly acceptDowntime?: boolean;
+}
+
+export interface Progress {
+  /** `waiting`: there is no command to run yet. */
+  readonly state: "done" | "steps" | "waiting";
+  readonly summary: string;
+  /** Command lines, and comments for what is done by hand. */
+  readonly next: readonly string[];
+}
+
+/** A running node that has a bundle. */
+interface Running extends LoadedCredentials {
+  readonly node: InventoryNode;
+  readonly report: NodeReport;
+  readonly tls: LoadedCertificates;
+}
+
+interface Survey {
+  readonly inventory: Inventory;
+  readonly snapshot: ClusterSnapshot;
+  readonly running: readonly Running[];
+  /** The nodes whose state is unknown, each with the reason. */
+  readonly unknown: ReadonlyMap<string, string>;
+}
+
+/** Advances the directory as far as is safe. @returns what the operator does next */
+export async function rotate(flags: RotateFlags, context: Context): Promise<Progress> {
+  const { directory, output } = context;
+  let gate: Progress | undefined;
+  const { state, configs } = await changeCluster(async (found) => {
+    const survey = surveyOf(found, flags);
+    await start(directory, found.inventory, flags.start ?? []);
+    if ((await pendingWork(survey, flags, directory)) === undefined)
+      gate = await advance(survey, flags, context);
+    return found.inventory;
+  }, context);
+  for (const id of (flags.without ?? []).filter((it) => directory.has(it))) {
+    await output.warn(
+      `${id} is left out. Before it starts again, install its final bundle with --skip-check certificate,secret.`,
+    );
+  }
+  if (configs.length > 0) await output.note(`deploy and reload: ${configs.join(", ")}`);
+  const pending = gate ?? (await pendingWork(surveyOf(state, flags), flags, directory));
+  const summary = `done: every node uses only the secret and the CAs in ${directory.path}`;
+  return pending ?? { state: "done", summary, next: [] };
+}
+
+function surveyOf({ inventory, snapshot }: ClusterState, { without = [] }: RotateFlags): Survey {
+  if (snapshot === undefined) {
+    const advice =
+      "Repeat the command once `kv status` shows a ready node. It needs an operator's token.";
+    throw new CliError(EXIT.unreachable, "no node has reported the cluster's state", advice);
+  }
+  const running: Running[] = [];
+  const unknown = new Map(inventory.nodes.map(({ id }) => [id, "is not connected"]));
+  for (const report of snapshot.nodes) {
+    const id = bundleIdOf(report);
+    const node = inventory.nodes.find((one) => one.id === id);
+    const loaded = report.status?.credentials?.loaded;
+    if (report.status === null)
+      unknown.set(id, `sends no status (${report.reason ?? report.state})`);
+    else if (loaded?.tls === undefined)
+      unknown.set(
+        id,
+        "reports no certificates, which takes release 0.10.0 and an operator's token",
+      );
+    else if (node === undefined)
+      unknown.set(id, "was set up by hand, so change its files yourself");
+    else running.push({ ...loaded, tls: loaded.tls, node, report });
+  }
+  const active = running.find(({ node }) => without.includes(node.id))?.node.id;
+  if (active !== undefined)
+    throw new CliError(
+      EXIT.usage,
+      `${active} is running, so it cannot be left out`,
+      "Omit it from --without.",
+    );
+  for (const id of [...without, ...running.map(({ node }) => node.id)]) unknown.delete(id);
+  return { inventory, snapshot, running, unknown };
+}
+
+async function start(
+  directory: ClusterDirectory,
+  { name }: Inventory,
+  kinds: NonNullable<RotateFlags["start"]>,
+): Promise<void> {
+  const marks = { secret: [FILES.formerSecret], ca: [FILES.nextCaKey, FILES.formerCa] };
+  const begun = kinds.find((kind) => marks[kind].some((file) => directory.has(file)));
+  if (begun !== undefined) {
+    const advice = `Continue with \`kv rotate ${shellWord(directory.path)}\`.`;
+    throw new CliError(
+      EXIT.conflict,
+      `the rotation of the ${begun === "ca" ? "CA" : begun} has already started`,
+      advice,
+    );
+  }
+  if (kinds.includes("ca")) await addNextCa(directory, name);
+  if (!kinds.includes("secret")) return;
+  // The former secret goes first, so that an interruption never loses the secret in use.
+  await directory.write(FILES.formerSecret, await directory.read(FILES.secret));
+  await directory.write(FILES.secret, `${randomBytes(32).toString("hex")}\n`);
+}
+
+/** @returns undefined if every node has completed the directory's stage */
+async function pendingWork(
+  { running, snapshot, unknown }: Survey,
+  { acceptDowntime = false }: RotateFlags,
+  directory: ClusterDirectory,
+): Promise<Progress | undefined> {
+  if (unknown.size > 0) {
+    const reasons = [...unknown].map((entry) => entry.join(" ")).join("; ");
+    return waiting(`Waiting: ${reasons}.`, [
+      `# Repeat this command. Only if that will not change, add --without ${[...unknown.keys()].join()}.`,
+    ]);
+  }
+  const secrets = (await secretsIn(directory)).join();
+  const cas = (await factsIn(directory, FILES.ca)).map((it) => it.fingerprint).join();
+  const outdated = new Set<InventoryNode>();
+  for (const { node, nextSecrets, tls } of running) {
+    const [own] = await factsIn(directory, certFileOf(node.id));
+    // A rebuilt directory has no certificates until its CA may sign.
+    const isKept = own === undefined && !directory.has(FILES.caKey);
+    const isInstalled =
+      nextSecrets?.join() === secrets &&
+      tls.cas.map((it) => it.fingerprint).join() === cas &&
+      (isKept || own?.fingerprint === tls.certificate.fingerprint);
+    if (!isInstalled) outdated.add(node);
+  }
+  if (outdated.size > 0) {
+    const unusable = running.flatMap(({ node, report }) =>
+      (report.status?.credentials?.unusable ?? []).map(({ reason }) => `# ${node.id}: ${reason}`),
+    );
+    const steps = [...outdated].map((node) => updateStep(directory, node));
+    return {
+      state: "steps",
+      summary: "Install the bundles, and restart no node yet.",
+      next: [...steps, ...unusable],
+    };
+  }
+  const stale = running.find((it) => it.secrets.join() !== secrets || it.tls.hasRemovedCa);
+  if (stale === undefined) return undefined;
+  const ids = [stale.report.node];
+  requireCheckable(snapshot, ids);
+  const check = withRestartCheck(checkStop(snapshot, ids, acceptDowntime), snapshot, ids);
+  const { id } = stale.node;
+  if (check.verdict === "safe")
+    return {
+      state: "steps",
+      summary: `It is safe to restart ${id}.`,
+      next: [restartStep(stale.node)],
+    };
+  const advice =
+    check.verdict === "downtime"
+      ? "If these requests may fail, add --accept-downtime."
+      : "Repeat this command.";
+  return waiting(`Waiting to restart ${id}: ${[...check.causes, ...check.effects].join("; ")}.`, [
+    `# ${advice}`,
+  ]);
+}
+
+/** Enters the next stage, if there is one. @returns what must happen first */
+async function advance(
+  survey: Survey,
+  flags: RotateFlags,
+  context: Context,
+): Promise<Progress | undefined> {
+  const { directory } = context;
+  const again = `kv rotate ${shellWord(directory.path)}`;
+  if (directory.has(FILES.nextCaKey)) {
+    if (flags.clientsReady === true) {
+      await switchCa(survey, context);
+      return undefined;
+    }
+    const isVerified = survey.running.some(
+      (it) => it.report.status?.access?.clients === "verified",
+    );
+    return waiting("The nodes trust the new CA, but your clients must trust it too.", [
+      `# Give ${directory.pathOf(FILES.ca)}, which has both CAs, to every client, nginx, Prometheus and mirror site.`,
+      ...(isVerified
+        ? [`# Sign new client certificates with ${directory.pathOf(FILES.nextCaKey)}.`]
+        : []),
+      `# Once they have loaded it: ${again} --clients-ready`,
+    ]);
+  }
+  if (directory.has(FILES.formerCa)) {
+    const behind = await outdatedProxies(survey.inventory, directory);
+    if (behind.length > 0)
+      return waiting(`nginx at ${listed(behind)} serves another certificate.`, [
+        `# Deploy and reload ${nginxFiles(directory)}, then repeat this command.`,
+      ]);
+  }
+  const uptimeSeconds = Math.min(
+    ...survey.running.map((it) => it.report.process?.uptimeSeconds ?? 0),
+  );
+  const hours = Math.ceil((RETIRE_AFTER_SECONDS - uptimeSeconds) / 3_600);
+  if (directory.has(FILES.formerSecret) && hours > 0 && flags.retireNow !== true) {
+    return waiting(
+      "Clients may still hold causal contexts, session tokens and cursors that the old secret has signed.",
+      [
+        `# Repeat this command in ${hours} h. To reject them at once, as after a leak: ${again} --retire-now`,
+      ],
+    );
+  }
+  if (directory.has(FILES.formerCa)) await retireCa(survey, context);
+  await directory.remove(FILES.formerSecret);
+  return undefined;
+}
+
+/** The old keys go too, because they may have leaked. `changeCluster` then issues what is missing. */
+async function switchCa(
+  { inventory, running }: Survey,
+  { directory, output }: Context,
+): Promise<void> {
+  const next = await readCa(directory, FILES.nextCaKey);
+  const isFormer = (ca: X509Certificate): boolean =>
+    !ca.checkPrivateKey(next.key) &&
+    (generationOf(factsOf(ca)) > 0 ||
+      running.some(({ tls }) => tls.chain.includes(factsOf(ca).keyId)));
+  const cas = await readCertificates(directory.pathOf(FILES.ca));
+  await directory.write(FILES.formerCa, cas.filter(isFormer).join(""));
+  for (const { certFile, keyFile } of serversOf(inventory))
+    for (const file of [certFile, keyFile]) await directory.remove(file);
+  await directory.rename(FILES.nextCaKey, FILES.caKey);
+  await output.warn(`if you use nginx, deploy and reload ${nginxFiles(directory)}`);
+}
+
+async function retireCa({ running }: Survey, { directory, output }: Context): Promise<void> {
+  const former = (await factsIn(directory, FILES.formerCa)).map(({ keyId }) => keyId);
+  const cas = await readCertificates(directory.pathOf(FILES.ca));
+  const kept = cas.filter((ca) => !former.includes(factsOf(ca).keyId));
+  assert(
+    running.every(({ tls }) => kept.some((ca) => tls.chain.includes(factsOf(ca).keyId))),
+    "every node has a certificate from a CA that stays",
+  );
+  await directory.write(FILES.ca, kept.join(""));
+  await directory.remove(FILES.formerCa);
+  await output.warn(
+    `your clients trust the old CA until you give them ${directory.pathOf(FILES.ca)} again`,
+  );
+}
+
+/** A proxy with a certificate from another CA does not depend on the rotation. */
+async function outdatedProxies(
+  { proxy }: Inventory,
+  directory: ClusterDirectory,
+): Promise<readonly string[]> {
+  const { key } = await readCa(directory);
+  const served = await Promise.all(
+    proxy.hosts.map((host) => servedBy({ ...proxy, host }, directory)),
+  );
+  return proxy.hosts.filter(
+    (_, at) => typeof served[at] === "object" && !served[at].verify(createPublicKey(key)),
+  );
+}
+
+function nginxFiles(directory: ClusterDirectory): string {
+  return listed([FILES.nginxCert, FILES.nginxKey].map((file) => directory.pathOf(file)));
+}
+
+function waiting(summary: string, next: readonly string[]): Progress {
+  return { state: "waiting", summary, next };
+}
