@@ -71,19 +71,20 @@ test("with a member down, reads with r=2 still succeed after a change from R=W=1
   expect((await cluster.run(cluster.node(2).list())).quorum.needed).toBe(2);
 });
 
-test("a listing with r=2, as in a backup of 0.9.0, finds a W=1 write during the change to R=W=2", async () => {
+test("a listing with r=2, as in a backup of 0.9.0, finds W=1 writes during the change to R=W=2", async () => {
   const cluster = await open({ r: 1, w: 1 });
   const [a, b, c] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   // The repair runs on n1, which cannot reach n3.
   cluster.cut([c], [a, b]);
-  await cluster.run(c.put("key", "v"));
+  const keys = Array.from({ length: 12 }, (_, i) => `key${i}`);
+  for (const key of keys) await cluster.run(c.put(key, "v"));
   await cluster.run(c.stop());
   await set(cluster, { r: 2, w: 2 });
   expect((await cluster.errorOf(b.list({ r: 2 }))).code).toBe("read-unavailable");
   cluster.heal([c], [b]);
   await cluster.run(c.start());
   await cluster.time.advance(5_000);
-  expect([isSwitched(cluster), b.record("key")]).toEqual([false, undefined]);
+  expect([isSwitched(cluster), b.record("key0")]).toEqual([false, undefined]);
   const { values = [] } = await cluster.run(b.list({ r: 2, withValues: true }));
-  expect(values.map(valueOf)).toEqual(["v"]);
+  expect(values.map(valueOf)).toEqual(keys.map(() => "v"));
 });
