@@ -83,6 +83,7 @@ export class EndpointSet {
   readonly #pools = new Set<Pool>();
   readonly #lookups = new HostLookups({
     resolve: (name, options, done) => dns.lookup(name, options, done),
+    now: () => performance.now(),
     after: (ms, action) => {
       const timer = setTimeout(action, ms);
       return { cancel: () => clearTimeout(timer) };

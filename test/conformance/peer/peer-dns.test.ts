@@ -50,6 +50,27 @@ test("a node that starts while DNS is down says so, and finds a peer that dials 
   expect(n1.transport.peerState(N2)).toMatchObject({ dnsProblem });
 });
 
+test("a name that DNS denies is a problem of DNS while its peer is up, and a sign of its end afterwards", async () => {
+  const { members, member1, member2 } = await namedMembers();
+  const lookUp = (): Promise<never> =>
+    Promise.reject(Object.assign(new Error(), { code: "ENOTFOUND" }));
+  const dnsProblem = "DNS does not know n2.test (ENOTFOUND)";
+  await using n1 = await openPeer(member1, members, { lookUp });
+  {
+    await using _n2 = await openPeer(member2, members);
+    await untilConnected(n1.transport, N2);
+    expect(n1.transport.peerState(N2)).toMatchObject({ dnsProblem });
+  }
+  await until("DNS is the reason", () =>
+    unreachableReason(n1.transport, N2).startsWith(dnsProblem),
+  );
+  expect(n1.transport.peerState(N2)).toEqual({
+    kind: "unreachable",
+    reason: expect.any(String),
+    hasEnded: true,
+  });
+});
+
 test("a silent address delays a name's next one by 250 ms, whatever the default of Node.js", async () => {
   const { members, member1, member2 } = await namedMembers();
   const connect = vi.spyOn(net, "connect");

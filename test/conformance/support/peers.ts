@@ -13,7 +13,6 @@ import {
   PeerTransport,
   type PeerTransportOptions,
 } from "../../../src/node/io/peer/peer-transport.ts";
-import type { LookUp } from "../../../src/node/io/peer/peer-resolver.ts";
 import { systemRng } from "../../../src/node/io/system-rng.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
@@ -55,7 +54,7 @@ type Options = Partial<Omit<PeerTransportOptions, "identity">> & {
   /** Previous secrets that the peer also accepts. */
   readonly previous?: readonly Secret[];
   readonly certificates?: Certificates | undefined;
-  readonly lookUp?: LookUp;
+  readonly lookUp?: () => Promise<readonly string[]>;
   /** The peer's epoch number. */
   readonly epoch?: number;
   readonly onLaterEpoch?: () => void;
@@ -114,7 +113,17 @@ export async function openPeer(
       clock: tickClock,
       rng: systemRng(),
       telemetry,
-      lookUp,
+      resolve:
+        lookUp &&
+        ((_name, _options, done) =>
+          void lookUp().then(
+            (ips) =>
+              done(
+                null,
+                ips.map((address) => ({ address, family: 4 })),
+              ),
+            (error: Error) => done(error, []),
+          )),
       certificates,
     },
   );

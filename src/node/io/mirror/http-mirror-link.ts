@@ -90,6 +90,7 @@ export class HttpMirrorLink implements MirrorLink {
     this.#modules = modules;
     this.#lookups = new HostLookups({
       resolve: (name, settings, done) => dns.lookup(name, settings, done),
+      now: () => modules.clock.now(),
       after: (ms, action) => modules.clock.after(ms, action),
     });
     this.#proxies = options.mirrorProxy === "env" ? proxySettings(modules.env ?? {}) : undefined;

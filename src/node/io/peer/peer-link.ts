@@ -1,10 +1,17 @@
-import type { Socket } from "node:net";
+import dns from "node:dns";
+import { isIP, type Socket } from "node:net";
 import type { Address } from "../../../core/address.ts";
+import {
+  HostLookups,
+  SLOW_LOOKUP_MS,
+  slowText,
+  type LookupModules,
+} from "../../../core/host-lookups.ts";
 import type { NodeInfo } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import { InFlight } from "../../../core/limits/in-flight.ts";
 import { tlsFailureOf } from "../../../core/tls-failure.ts";
-import type { Instant, Timer } from "../../../ports/clock.ts";
+import type { Clock, Instant, Timer } from "../../../ports/clock.ts";
 import type { Rng } from "../../../ports/rng.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { OutgoingRequest, PeerState } from "../../../ports/transport.ts";
@@ -12,7 +19,6 @@ import { hasErrno } from "../files/has-errno.ts";
 import { dial, type DialledPeer, type DialModules, type DialOptions } from "./dial.ts";
 import { FrameConnection } from "./frame-connection.ts";
 import { isSameAddress, AddressBook } from "./address-book.ts";
-import { PeerResolver, type PeerResolverModules } from "./peer-resolver.ts";
 
 const RECONNECT_DELAY_FACTOR_MAX = 10;
 
@@ -24,8 +30,8 @@ export function redialledWithinMs({
 }): number {
   return 2 * RECONNECT_DELAY_FACTOR_MAX * peerReconnectDelayMs;
 }
-/** Nothing listens on the port, or the host name does not resolve, as after a pod is deleted. */
-const NOT_LISTENING = ["ECONNREFUSED", "ENOTFOUND"];
+/** How long a look-up may delay a dial that has an address to fall back on. */
+const FALLBACK_AFTER_MS = 200;
 /** How many distinct failure reasons are remembered to deduplicate the log. Each address may fail differently. */
 const LOGGED_REASONS_MAX = 16;
 /** The sweep for silence and deadlines runs this often within `peerSilenceMs`. */
@@ -47,7 +53,13 @@ export interface PeerLinkOptions extends DialOptions {
   readonly peerReconnectDelayMs: number;
 }
 
-interface PeerLinkModules extends DialModules, PeerResolverModules {
+export interface DnsModules {
+  /** Default: the system's resolver. */
+  readonly resolve?: LookupModules["resolve"] | undefined;
+}
+
+interface PeerLinkModules extends DialModules, DnsModules {
+  readonly clock: Clock;
   readonly rng: Rng;
   readonly telemetry: Telemetry;
   readonly onConnected?: (peer: NodeId) => void;
@@ -84,7 +96,10 @@ export class PeerLink {
   #redialDelayMs: number;
   #dialling: AbortController | undefined;
   readonly #addressBook: AddressBook;
-  readonly #resolver: PeerResolver;
+  readonly #lookups: HostLookups;
+  #dialledHost = "";
+  /** Where the peer last connected from. A node that starts while DNS is down knows no other address. */
+  #inboundIp: string | undefined;
   /** Where the peer was reached last. */
   #reachedAt: Address | undefined;
   /** Why the peer has been unreachable since the last connection. Each reason is logged once. */
@@ -95,16 +110,22 @@ export class PeerLink {
     this.#options = options;
     this.#modules = modules;
     this.#addressBook = new AddressBook(options.peer.addresses);
-    this.#resolver = new PeerResolver(modules);
+    this.#lookups = new HostLookups({
+      resolve: modules.resolve ?? ((name, settings, done) => dns.lookup(name, settings, done)),
+      after: (ms, action) => modules.clock.after(ms, action),
+      now: () => modules.clock.now(),
+    });
     this.#redialDelayMs = options.peerReconnectDelayMs;
     this.#connectedGauge().set(0);
   }
 
   /** A connected state includes the peer's advertised address only if this node has reached it there. */
   get state(): PeerState {
-    const dnsProblem = this.#resolver.problem;
+    const dnsProblem = this.#lookups.problemOf(this.#dialledHost);
+    // An unknown name shows a fault of DNS only if the peer is up. A deleted pod, for example, has no name.
+    const isGone = this.#connection === undefined && this.#lookups.isUnknown(this.#dialledHost);
     // A connection to a fallback address does not confirm the advertised name.
-    if (dnsProblem !== undefined) return { ...this.#connectionState, dnsProblem };
+    if (dnsProblem !== undefined && !isGone) return { ...this.#connectionState, dnsProblem };
     const { advertised } = this.#addressBook;
     if (this.#connectionState.kind !== "connected" || advertised === undefined)
       return this.#connectionState;
@@ -170,7 +191,7 @@ export class PeerLink {
 
   /** Called when the peer has connected to this node from `ip`, with the address that it advertises. */
   onInbound(address: Address | undefined, ip: string | undefined): void {
-    this.#resolver.onInbound(ip);
+    this.#inboundIp = ip;
     this.#addressBook.advertise(address);
     this.#redialDelayMs = this.#options.peerReconnectDelayMs;
     this.dial();
@@ -209,7 +230,6 @@ export class PeerLink {
     this.#redialTimer?.cancel();
     this.#sweepTimer?.cancel();
     this.#dialling?.abort();
-    this.#resolver.close();
     this.#connection?.destroy("this node is stopping");
   }
 
@@ -223,18 +243,23 @@ export class PeerLink {
     const { peer, peerConnectTimeoutMs, peerReconnectDelayMs } = this.#options;
     let timer: Timer | undefined;
     const at = this.#addressBook.next;
+    let ips: readonly string[] = [];
     try {
       const { signal } = dialling;
-      const resolved = { ...at, ips: await this.#resolver.resolve(at.host) };
+      ips = await this.#resolve(at.host);
       if (signal.aborted) return;
       timer = clock.after(peerConnectTimeoutMs, () =>
         dialling.abort(new Error(`no handshake within ${peerConnectTimeoutMs} ms`)),
       );
-      const responder = await dial(peer.id, resolved, {
-        ...this.#options,
-        ...this.#modules,
-        signal,
-      });
+      const responder = await dial(
+        peer.id,
+        { ...at, ips },
+        {
+          ...this.#options,
+          ...this.#modules,
+          signal,
+        },
+      );
       if (this.#closed) {
         responder.socket.destroy();
         return;
@@ -250,14 +275,36 @@ export class PeerLink {
       this.#modules.onAddresses(responder.others);
     } catch (error) {
       telemetry.metrics.peerConnections.with(peer.id, "failed").add();
-      const isUnreachable = NOT_LISTENING.some((code) => hasErrno(error, code));
+      const isUnknown = this.#lookups.isUnknown(at.host);
+      const isUnreachable = isUnknown || hasErrno(error, "ECONNREFUSED");
       this.#addressBook.onDialFailed(at, { isUnreachable });
-      this.#markUnreachable(reasonOf(error), { hasEnded: this.#addressBook.hasEnded });
+      // The last address of a name that is gone may belong to something else, so its error alone would mislead.
+      const context =
+        isUnknown && ips.length > 0
+          ? `${this.#lookups.problemOf(at.host)}; at its last address: `
+          : "";
+      this.#markUnreachable(context + reasonOf(error), { hasEnded: this.#addressBook.hasEnded });
     } finally {
       timer?.cancel();
       this.#dialling = undefined;
       if (this.#connection === undefined) this.#redialLater();
     }
+  }
+
+  /**
+   * Asks DNS at each dial, because the peer may have moved. Outdated addresses are harmless, because the handshake
+   * rejects any other process. The inbound address is the last resort, because it may be that of a NAT.
+   */
+  async #resolve(host: string): Promise<readonly string[]> {
+    this.#dialledHost = host;
+    if (isIP(host) !== 0) return [host];
+    const patience = { knownMs: FALLBACK_AFTER_MS, unknownMs: SLOW_LOOKUP_MS };
+    // The same query as `net.connect` makes.
+    const ips = new Set(await this.#lookups.addressesOf(host, { hints: dns.ADDRCONFIG }, patience));
+    const problem = this.#lookups.problemOf(host);
+    if (problem !== undefined && this.#inboundIp !== undefined) ips.add(this.#inboundIp);
+    if (ips.size === 0) throw new Error(problem ?? slowText(host));
+    return [...ips];
   }
 
   #onConnected(socket: Socket): void {

@@ -17,9 +17,13 @@ import type {
 } from "../../../ports/transport.ts";
 import type { Certificates } from "../certificates.ts";
 import type { PeerIdentity } from "./handshake.ts";
-import { PeerLink, type PeerLinkOptions, type ReachablePeer } from "./peer-link.ts";
+import {
+  PeerLink,
+  type DnsModules,
+  type PeerLinkOptions,
+  type ReachablePeer,
+} from "./peer-link.ts";
 import { PeerListener } from "./peer-listener.ts";
-import type { PeerResolverModules } from "./peer-resolver.ts";
 
 /** The size of `run`, a random id of this process. Peers compare it to detect two processes with one node id. */
 const RUN_BYTES = 8;
@@ -38,7 +42,7 @@ export interface PeerTransportOptions extends Omit<
   readonly peers: readonly Member[];
 }
 
-interface PeerTransportModules extends BaseModules, PeerResolverModules {
+interface PeerTransportModules extends BaseModules, DnsModules {
   readonly rng: Rng;
   /** Compares the client authentication of this node with that of the members, which the handshakes report. */
   readonly gate?:

@@ -34,10 +34,7 @@ test("a slow look-up is named in the error, and its late result serves calls whi
   expect(lookups).toHaveLength(1);
 });
 
-test.each([
-  ["EAI_AGAIN", "fulfilled"],
-  ["ENOTFOUND", "rejected"],
-])("after a look-up of a known host fails with %s, the call is %s", async (code, status) => {
+test.each(["EAI_AGAIN", "ENOTFOUND"])("a known host stays reachable after %s", async (code) => {
   const { client, nextLookup } = await open();
   const first = client.get("k");
   (await nextLookup())(null, LOOPBACK);
@@ -45,7 +42,7 @@ test.each([
   const fail = (_name: string, _options: object, done: Done): void =>
     process.nextTick(done, Object.assign(new Error(code), { code }));
   vi.mocked(dns.lookup).mockImplementation(fail as unknown as typeof dns.lookup);
-  expect(await Promise.allSettled([client.get("k")])).toMatchObject([{ status }]);
+  expect((await client.get("k")).text()).toBe("v");
 });
 
 test("an abort ends the pending connect", async () => {
