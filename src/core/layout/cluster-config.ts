@@ -4,6 +4,7 @@ import type { BucketNames } from "../buckets/removals.ts";
 import type { PeerEntry } from "../config/config.ts";
 import type { BucketName, NodeId } from "../ids.ts";
 import { FIRST_EPOCH_NUMBER, Layout } from "./layout.ts";
+import type { Replacements } from "./replacements.ts";
 import type { Bucket } from "./replica-set.ts";
 import type { MirrorConfig } from "../mirror/mirror.ts";
 import type { StoredUsers } from "../access/stored-users.ts";
@@ -46,6 +47,8 @@ export interface ClusterConfig extends BucketNames, MirrorConfig {
    * Data directory ids of removed members. They are never readmitted, because their data may have since been deleted.
    */
   readonly removedDirectories?: ReadonlySet<string> | undefined;
+  /** The members' earlier data directories, which no other machine may bring back. */
+  readonly replacements?: Replacements | undefined;
   /** The rate limit for transfers, in bytes per second and member; undefined: each member uses its own option. */
   readonly transferLimit?: number | undefined;
   /** undefined: the cluster never had users. No change leads back to that. */

@@ -174,6 +174,9 @@ function changedByVote(
     checkVotesWithout(change.dead, config);
     return planned(config, change, unreachable);
   }
+  // An earlier release would drop the replacements from its configuration.
+  if (change.kind === "introduce" && !isFinal(config, FEATURES.replacements.since))
+    return changedVoters(config, { ...change, ownAddress: undefined });
   return change.kind === "take-back" ? planCancelled(config) : changedVoters(config, change);
 }
 

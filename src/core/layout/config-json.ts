@@ -13,6 +13,7 @@ import { memberJson, parseMember, type Member } from "./member.ts";
 import type { Bucket, ReplicaSizes } from "./replica-set.ts";
 import type { KeptOrders } from "./preference-lists.ts";
 import { parseSizes } from "./quorum-resize.ts";
+import { parseReplacements } from "./replacements.ts";
 import { parseDirectoryIds, parseVoters } from "./voters.ts";
 import type { Mirror } from "../mirror/mirror.ts";
 import type { QuorumTransition } from "../buckets/quorum-transition.ts";
@@ -47,6 +48,8 @@ interface ClusterConfigJson {
   readonly votedSince?: unknown;
   /** `ClusterConfig.removedDirectories`: the data directory ids of removed members, which are never readmitted. */
   readonly gone?: unknown;
+  /** Absent until the upgrade to 0.10.0 is finalised. */
+  readonly replacements?: unknown;
   /** The rate limit for copying partitions, in bytes per second and member. */
   readonly transferLimit?: number;
   readonly mirrors?: Readonly<Record<string, Mirror>>;
@@ -65,6 +68,7 @@ export function clusterConfigJson({
   voters,
   votedSince,
   removedDirectories = new Set(),
+  replacements,
   transferLimit,
   mirrors,
   access,
@@ -83,6 +87,7 @@ export function clusterConfigJson({
     ...(voters && { voters: Object.fromEntries(voters) }),
     ...(votedSince !== undefined && { votedSince }),
     ...(removedDirectories.size > 0 && { gone: [...removedDirectories] }),
+    ...(replacements && { replacements: Object.fromEntries(replacements) }),
     ...(transferLimit !== undefined && { transferLimit }),
     ...(mirrors && { mirrors: Object.fromEntries(mirrors) }),
     ...(access && { access: storedUsersJson(access) }),
@@ -181,7 +186,13 @@ function parseLaterFields(
 ):
   | Pick<
       ClusterConfig,
-      "finalisation" | "voters" | "votedSince" | "removedDirectories" | "transferLimit" | "removals"
+      | "finalisation"
+      | "voters"
+      | "votedSince"
+      | "removedDirectories"
+      | "replacements"
+      | "transferLimit"
+      | "removals"
     >
   | undefined {
   const finalisation = parseFinalisation(fields.get("finality"));
@@ -194,12 +205,15 @@ function parseLaterFields(
   if (transferLimit !== undefined && !isTransferLimit(transferLimit)) return undefined;
   const removals = parseRemovals(fields.get("removals"));
   if (removals === undefined && fields.has("removals")) return undefined;
+  const replacements = parseReplacements(fields.get("replacements"));
+  if (replacements === undefined && fields.has("replacements")) return undefined;
   const votedSince = fields.get("votedSince");
   return {
     ...(finalisation && { finalisation }),
     ...(voters && { voters }),
     ...(typeof votedSince === "number" && { votedSince }),
     ...(removedDirectories && { removedDirectories }),
+    ...(replacements && { replacements }),
     ...(removals && { removals }),
     ...(transferLimit !== undefined && { transferLimit }),
   };

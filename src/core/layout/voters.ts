@@ -6,6 +6,7 @@ import { parseNodeId, type NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { FIRST_EPOCH_NUMBER, Layout } from "./layout.ts";
 import type { Member } from "./member.ts";
+import { withReplacement } from "./replacements.ts";
 
 // The voters of a cluster configuration: the members whose majority decides the next one by Paxos. A vote belongs to a
 // data directory, not to a node id, because a node that has lost its disk has also lost its promises. This file has the
@@ -31,6 +32,8 @@ interface IntroduceChange {
   readonly claims?: boolean | undefined;
   /** undefined: the address has not changed. */
   readonly address: Address | undefined;
+  /** Makes the cluster remember that this machine has replaced the member's earlier directories. */
+  readonly ownAddress?: string | undefined;
 }
 
 /** Removes the vote of a node that is no longer a member. */
@@ -110,7 +113,11 @@ function introduced(config: ClusterConfig, voters: Voters, change: IntroduceChan
   const nextVoters = withDirectory(config.layout, voters, change);
   const layout = withNewAddress(config.layout, change);
   if (nextVoters === voters && layout === config.layout) return config;
-  return { ...config, version: config.version + 1, layout, voters: new Map(nextVoters) };
+  const next = { ...config, version: config.version + 1, layout, voters: new Map(nextVoters) };
+  const { id, directory, ownAddress: address } = change;
+  if (address === undefined) return next;
+  const succession = { id, former: voters.get(id), directory, address };
+  return { ...next, replacements: withReplacement(config, succession) };
 }
 
 /** The voters once a member has reported its data directory; the same object if that changes no vote. */
@@ -237,7 +244,8 @@ export function parseVoterChange(json: unknown): VoterChange | undefined {
   const address = textIn(fields, "address");
   const at = address === undefined ? undefined : parseAddress(address);
   const claims = fields.get("claims") === true;
-  return { kind, id: parseNodeId(id), directory, claims, address: at };
+  const ownAddress = textIn(fields, "ownAddress");
+  return { kind, id: parseNodeId(id), directory, claims, address: at, ownAddress };
 }
 
 /** @returns undefined if the JSON is invalid */

@@ -1,12 +1,14 @@
 import type { NodeInfo } from "../releases/features.ts";
 import type { NodeId } from "../ids.ts";
 import type { ClusterConfig, Finalisation } from "../layout/cluster-config.ts";
+import { successorOf } from "../layout/replacements.ts";
 import { isEarlier, PEER_RELEASE_MIN, RELEASE_WITHOUT_NODE_INFO } from "../releases/release.ts";
 import { refusalKindOf } from "./refusal-kind.ts";
 
 // Whether a node accepts a connection with an authenticated peer. It refuses a peer that was removed from the cluster
-// (`refusalOfRemovedPeer`), or that belongs to another cluster or runs too old a release (`refusalOfPeer`). Each reason
-// is a sentence that both sides log. Peers and `kv` parse these sentences across releases, so their wording is fixed.
+// (`refusalOfRemovedPeer`) or replaced (`refusalOfReplacedPeer`), or that belongs to another cluster or runs too old a
+// release (`refusalOfPeer`). Each reason is a sentence that both sides log. Peers and `kv` parse these sentences across
+// releases, so their wording is fixed.
 //
 // Each side sends its node info in the handshake: its release, the id of its data directory, the directory ids with
 // which it has seen the other side (`remembered`), and its cluster identity. Unlike `--cluster-id`, that is random. A
@@ -38,9 +40,22 @@ export function refusalOfRemovedPeer(
   return `'${peer}' was removed from the cluster: to add it again, start it with an empty directory`;
 }
 
-/** Whether the reason says that this particular node was removed. Either side of a connection may reject the other. */
+/** The reason for refusing a member's old machine; undefined for any other peer. See `layout/replacements.ts`. */
+export function refusalOfReplacedPeer(
+  { replacements }: Pick<ClusterConfig, "replacements">,
+  { peer, nodeInfo }: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
+): string | undefined {
+  const successor = successorOf(replacements, peer, nodeInfo);
+  if (successor === undefined) return undefined;
+  return `'${peer}' was replaced by the node at ${successor}: stop the old one at ${nodeInfo?.ownAddress ?? "its earlier address"}, and disable its service. Only if the replacement is lost, start the old one once with --accept-data-loss true`;
+}
+
+/** Whether the reason says that this particular node was removed or replaced. Either side may reject the other. */
 export function isRemovalOf(node: NodeId, reason: string): boolean {
-  return partsOfRefusal(reason)?.what === `'${node}' was removed from the cluster`;
+  const what = partsOfRefusal(reason)?.what ?? "";
+  return (
+    what === `'${node}' was removed from the cluster` || what.startsWith(`'${node}' was replaced `)
+  );
 }
 
 /**
@@ -132,7 +147,7 @@ function isUnknownDirectory(
  */
 export function partsOfRefusal(reason: string): { what: string; advice: string } | undefined {
   const [, what, advice] =
-    /^(?:refused: )?('[^']+' (?:belongs to another cluster|runs release|was removed).+?): (.+)$/.exec(
+    /^(?:refused: )?('[^']+' (?:belongs to another cluster|runs release|was removed|was replaced).+?): (.+)$/.exec(
       reason,
     ) ?? [];
   return what === undefined || advice === undefined ? undefined : { what, advice };

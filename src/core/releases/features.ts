@@ -143,6 +143,8 @@ export const FEATURES = {
   "canonical-ids": { since: "0.10.0", sent: "final" },
   /** The JSON of one bucket has its `transition`, which clients may send back: `http/routes/bucket-routes.ts`. */
   "shown-transitions": { since: "0.10.0", sent: "final" },
+  /** The cluster configuration lists the data directories that were replaced: `layout/replacements.ts`. */
+  replacements: { since: "0.10.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },
   /** Coordinator-only nodes: `messages/coordinator-heartbeat.ts`. */
@@ -191,6 +193,8 @@ export interface NodeInfo {
   readonly acceptsDataLoss?: boolean | undefined;
   /** Its zone according to its own options. */
   readonly zone?: string | undefined;
+  /** Its peer address according to its own options. Releases before 0.10.0 omit it. */
+  readonly ownAddress?: string | undefined;
   /** Set for a coordinator-only node. */
   readonly role?: "coordinator" | undefined;
   /**

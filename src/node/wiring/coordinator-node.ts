@@ -5,7 +5,11 @@ import { parseNodeId, type ActorId, type NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { temporaryActorPrefix } from "../../core/layout/finalisation.ts";
 import type { MemberReleaseInfo } from "../../core/layout/member-releases.ts";
-import { refusalOfPeer, refusalOfRemovedPeer } from "../../core/membership/peer-rejection.ts";
+import {
+  refusalOfPeer,
+  refusalOfRemovedPeer,
+  refusalOfReplacedPeer,
+} from "../../core/membership/peer-rejection.ts";
 import { VERSION } from "../../core/releases/build.ts";
 import { FEATURES, type NodeInfo } from "../../core/releases/features.ts";
 import type { UpgradeView } from "../../ports/node-view.ts";
@@ -262,14 +266,17 @@ function openEphemeralTimestamps(
   return TimestampCeiling.open(identity, modules);
 }
 
-/** A member that was removed as dead may come back. The other members ignore it, so this node refuses it too. */
+/** A member that was replaced, or removed as dead, may come back. The members refuse it, so this node does too. */
 function refusalOf(
   id: NodeId,
   clusterConfig: ClusterConfig,
   member: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
 ): string | undefined {
   if (clusterConfig.layout.isDead(member.peer)) return refusalOfRemovedPeer(clusterConfig, member);
-  return refusalOfPeer({ id, finalisation: clusterConfig.finalisation }, member);
+  return (
+    refusalOfReplacedPeer(clusterConfig, member) ??
+    refusalOfPeer({ id, finalisation: clusterConfig.finalisation }, member)
+  );
 }
 
 /** What this node tells the member `to` about itself when they connect. */

@@ -53,6 +53,7 @@ interface MaintenanceModules extends ClusterModules {
   readonly changes: ConfigChanges;
   readonly coordinator: Coordinator;
   readonly configManager: ConfigManager;
+  readonly ownAddress: string | undefined;
   readonly ownership: Ownership;
   readonly membership: Membership;
   readonly releases: () => readonly MemberReleaseInfo[];

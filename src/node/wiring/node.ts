@@ -1,3 +1,4 @@
+import { addressText } from "../../core/address.ts";
 import { LocalSequencer } from "../../coordinator/sequencing/local-sequencer.ts";
 import { sequencerWatermark, windowLimitsOf } from "../../coordinator/sequencing/upgrade-rules.ts";
 import { Hedging, type HedgingOptions } from "../../coordinator/rounds/hedging.ts";
@@ -27,7 +28,7 @@ import type { MembershipOptions } from "../cluster/membership/membership.ts";
 import { PauseMember } from "../maintenance/pause/pause-member.ts";
 import { warmUp } from "./warm-up.ts";
 import { Peering, type PeeringOptions } from "./peering.ts";
-import { Handshakes } from "../cluster/peers/handshakes.ts";
+import { Handshakes, type OwnEntry } from "../cluster/peers/handshakes.ts";
 import { MemberReplicas } from "../cluster/peers/member-replicas.ts";
 import { Replica } from "../replica/replica.ts";
 import { firstEntries } from "../cluster/resync/resync-state.ts";
@@ -208,11 +209,12 @@ export class Node extends BaseNode implements ServedNode {
       store,
     });
     const persistent = { store, coordinators, timestamps, ownership, ballots };
-    const zone = modules.clusterConfig.layout.members.find(({ id }) => id === self)?.zone;
+    const { address, zone } =
+      modules.clusterConfig.layout.members.find(({ id }) => id === self) ?? {};
     const control = createControlParts(
       options,
       { environment, cluster, persistent, requests },
-      zone,
+      { ownAddress: address && addressText(address), zone },
     );
     const { peering, maintenance, mirroring } = control;
     // This restores the stored count, so it must come before peers can send writes, which would outdate it.
@@ -398,11 +400,10 @@ function withShareOfOperations(options: NodeOptions): CoordinationOptions {
   };
 }
 
-/** @param zone the zone that this node was started with, which may differ from the one in the stored configuration */
 function createControlParts(
   options: NodeOptions,
   parts: Omit<NodeParts, "control">,
-  zone: string | undefined,
+  own: OwnEntry,
 ): ControlParts {
   const { self, clock, clusterConfig, rng, telemetry, transport } = parts.environment;
   const { configManager, membership, reports, running } = parts.cluster;
@@ -415,11 +416,12 @@ function createControlParts(
     membership,
     resync: ownership.resync,
     store,
-    zone,
+    own,
   });
   const releases = (): readonly MemberReleaseInfo[] => handshakes.releases();
   const changes = createConfigurationChanges(parts, releases);
   const maintenance = new Maintenance(options, {
+    ownAddress: own.ownAddress,
     changes,
     clock,
     coordinator: coordination.coordinator,

@@ -1,6 +1,7 @@
 import { addressText } from "../../../core/address.ts";
 import { messageOf } from "../../../core/errors.ts";
 import type { NodeId } from "../../../core/ids.ts";
+import type { Member } from "../../../core/layout/member.ts";
 import { nextToRetire, remainsMember, type VoterChange } from "../../../core/layout/voters.ts";
 import type { BaseModules } from "../../../ports/base-modules.ts";
 import type { Membership } from "../membership/membership.ts";
@@ -21,7 +22,9 @@ interface VoterEnrolmentModules extends BaseModules {
   readonly membership: Pick<Membership, "addressOf" | "nodeInfoOf">;
   /** Whether the member is responding, or is this node. */
   readonly isUp: (member: NodeId) => boolean;
-  readonly ownership: { readonly resync: Pick<Resync, "probation"> };
+  /** This node's entry in its own `--peers`. */
+  readonly ownAddress: string | undefined;
+  readonly ownership: { readonly resync: Pick<Resync, "hasMajorityOfReports" | "probation"> };
   readonly store: Pick<Store, "directory" | "put">;
 }
 
@@ -51,40 +54,51 @@ export class VoterEnrolment extends Worker {
   }
 
   #nextChange(): VoterChange | undefined {
-    const { changes, configManager, isUp, self, store } = this.#modules;
-    const { layout, votedSince, voters } = configManager.current;
+    const { changes, configManager, isUp, ownAddress, ownership, self, store } = this.#modules;
+    const { layout, replacements, votedSince, voters } = configManager.current;
     const { directory } = store;
     // Voters are first recorded when the cluster is finalised. A node that is behind may have an outdated
     // configuration. A directory that has lost data must get its new id first.
     if (voters === undefined || configManager.isBehind || directory.isAwaitingNewId)
       return undefined;
-    if (this.#modules.ownership.resync.probation.isActive) return undefined;
+    if (ownership.resync.probation.isActive) return undefined;
     // `claims`: an operator has let this directory take over the vote of a lost one, with `--accept-data-loss`.
     const { claims, state } = directory;
     const { directoryId } = state;
     // This node is neither joining nor leaving in a rebalance.
     const shouldVote = layout.isFullMember(self) && remainsMember(layout, self);
     if (shouldVote && voters.get(self) !== directoryId) {
-      return { kind: "introduce", id: self, directory: directoryId, claims, address: undefined };
+      // An old machine whose host name now leads to its replacement can dial the members, but they never reach it.
+      const isReplaced = replacements?.get(self)?.directories.includes(directoryId) === true;
+      if (isReplaced && !ownership.resync.hasMajorityOfReports) return undefined;
+      return {
+        kind: "introduce",
+        id: self,
+        directory: directoryId,
+        claims,
+        address: undefined,
+        ownAddress,
+      };
     }
-    if (!changes.drivesAutomaticChanges) return undefined;
+    // Only a node that has dialled an address can vouch for it, so the usual driver cannot record its own.
+    if (!changes.drivesAutomaticChanges) return this.#addressChange(layout.fullMembers.slice(0, 1));
     // `votedSince` is the version that introduced voters. It stays set until `settle` records that all members have it.
     if (votedSince !== undefined) return { kind: "settle" };
     const id = nextToRetire(configManager.current, isUp);
     // `layout.transfer` is the rebalance in progress. During it, a leaving voter that is up is not retired here: it
     // keeps its vote until the last stage begins (see `Transfers`).
     const isRetirementDue = id !== undefined && (layout.transfer === undefined || !isUp(id));
-    return isRetirementDue ? { kind: "retire", id } : this.#addressChange();
+    return isRetirementDue ? { kind: "retire", id } : this.#addressChange(layout.members);
   }
 
   /**
    * Finds a member whose address has changed, and introduces it again with the same directory and the new address. The
    * cluster secret and its directory id prove that it is the same node.
    */
-  #addressChange(): VoterChange | undefined {
+  #addressChange(members: readonly Member[]): VoterChange | undefined {
     const { configManager, membership } = this.#modules;
-    const { layout, voters } = configManager.current;
-    for (const { id, address: before } of layout.members) {
+    const { voters } = configManager.current;
+    for (const { id, address: before } of members) {
       const address = membership.addressOf(id);
       const directory = membership.nodeInfoOf(id)?.directoryId;
       const isProven = directory !== undefined && voters?.get(id) === directory;

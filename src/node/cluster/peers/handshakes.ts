@@ -4,12 +4,19 @@ import { isFinal } from "../../../core/layout/finalisation.ts";
 import { hasEarlierRelease, type MemberReleaseInfo } from "../../../core/layout/member-releases.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import type { NodeId } from "../../../core/ids.ts";
-import { refusalOfPeer, refusalOfRemovedPeer } from "../../../core/membership/peer-rejection.ts";
+import {
+  refusalOfPeer,
+  refusalOfRemovedPeer,
+  refusalOfReplacedPeer,
+} from "../../../core/membership/peer-rejection.ts";
 import { directoryIdsOf } from "../../../core/resync/directory-history.ts";
 import type { ConfigManager } from "../config/config-manager.ts";
 import type { Resync } from "../resync/resync.ts";
 import type { Store } from "../../replica/store/store.ts";
 import type { Membership } from "../membership/membership.ts";
+
+/** This node's entry in its own `--peers`, which may differ from the one in the stored configuration. */
+export type OwnEntry = Pick<NodeInfo, "ownAddress" | "zone">;
 
 interface HandshakesModules {
   readonly self: NodeId;
@@ -21,8 +28,7 @@ interface HandshakesModules {
   readonly membership: Pick<Membership, "has" | "nodeInfoOf">;
   readonly resync: Pick<Resync, "consent" | "remembered">;
   readonly store: Pick<Store, "directory" | "put">;
-  /** The zone that this node was started with. */
-  readonly zone: string | undefined;
+  readonly own: OwnEntry;
 }
 
 /**
@@ -52,7 +58,7 @@ export class Handshakes {
       remembered: this.#remembered(peer),
       // Whether the peer stores data of this cluster, as opposed to being only invited to join.
       established: configManager.current.layout.isEstablished(peer),
-      zone: this.#modules.zone,
+      ...this.#modules.own,
     };
   }
 
@@ -72,7 +78,11 @@ export class Handshakes {
       // Set if the peer's data directory is known to belong to another cluster.
       otherClusterDirectoryId: configManager.otherClusterDirectoryOf(peer),
     };
-    return this.#removalOf(peer, nodeInfo) ?? refusalOfPeer(host, { peer, nodeInfo });
+    return (
+      this.#removalOf(peer, nodeInfo) ??
+      refusalOfReplacedPeer(configManager.current, { peer, nodeInfo }) ??
+      refusalOfPeer(host, { peer, nodeInfo })
+    );
   }
 
   /**

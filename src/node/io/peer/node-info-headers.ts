@@ -12,6 +12,7 @@ const IDENTITY = "kv-peer-identity";
 const DIRECTORY = "kv-peer-directory";
 const ACCEPTS_DATA_LOSS = "kv-peer-accepts-data-loss";
 const ZONE = "kv-peer-zone";
+const OWN_ADDRESS = "kv-peer-own-address";
 const AUTHENTICATION = "kv-peer-authentication";
 const ROLE = "kv-peer-role";
 const REMEMBERED = "kv-peer-remembered";
@@ -35,6 +36,7 @@ export function nodeInfoHeaders(sent: NodeInfo | undefined): Record<string, stri
     ...(sent.acceptsDataLoss === true && { [ACCEPTS_DATA_LOSS]: "true" }),
     ...(sent.authentication !== undefined && { [AUTHENTICATION]: sent.authentication }),
     ...(zone !== undefined && { [ZONE]: zone }),
+    ...(sent.ownAddress !== undefined && { [OWN_ADDRESS]: sent.ownAddress }),
     ...(role !== undefined && { [ROLE]: role }),
     ...(remembered !== undefined && { [REMEMBERED]: remembered.join() }),
     ...(established !== undefined && { [ESTABLISHED]: String(established) }),
@@ -56,6 +58,7 @@ export function nodeInfoIn(headers: Headers): NodeInfo | undefined {
     ...(headers[ACCEPTS_DATA_LOSS] === "true" && { acceptsDataLoss: true }),
     authentication: parseAuthentication(headers[AUTHENTICATION]),
     zone: matching(headers[ZONE], /^[a-zA-Z0-9][\w.-]{0,62}$/),
+    ownAddress: matching(headers[OWN_ADDRESS], /^\S{1,300}$/),
     ...(headers[ROLE] === "coordinator" && { role: "coordinator" }),
     remembered: matching(headers[REMEMBERED], /^[0-9a-f]{16}(,[0-9a-f]{16}){0,63}$/)?.split(","),
     ...(established !== undefined && { established: established === "true" }),
