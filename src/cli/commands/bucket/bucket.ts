@@ -26,6 +26,7 @@ import { quotaColumn, USAGE_HEAD, usageIfAvailable } from "../../status/usage.ts
 import { quorumChangeNotes } from "../../../health/plans/quorum-changes.ts";
 import { newestOf } from "../../../health/progress.ts";
 import { queryProgress } from "../../status/wait-for-rebalance.ts";
+import { warnOfGrants } from "../../users/bucket-grants.ts";
 
 type Name = keyof typeof PROPERTIES;
 const NAMES = Object.keys(PROPERTIES) as readonly Name[];
@@ -118,6 +119,7 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell): void {
     const until = isResizing ? `; it keeps n=${bucket.n} until n=${properties.n} is reached` : "";
     await output.note(`the cluster has the bucket '${name}'${until}`);
     await show(output, bucket);
+    if (isNew) await warnOfGrants(name, { client, output, ...options });
     if (!isNew && (properties.r ?? properties.w) !== undefined)
       await noteQuorumChanges(client, { flags, output, shell }, name);
     if (isResizing) {
@@ -217,6 +219,7 @@ function addRemove(group: KvCommand, shell: Shell): void {
     await sentChange(client.admin.removeBucket(name, options), "kv bucket ls");
     if (output.forPrograms) await output.json({ name, removed: true });
     await output.note(`the cluster has removed the bucket '${name}'`);
+    await warnOfGrants(name, { client, output, ...options });
     return EXIT.ok;
   });
 }

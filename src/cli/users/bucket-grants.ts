@@ -1,0 +1,39 @@
+import type { RequestOptions } from "../../client/calls/call-options.ts";
+import type { KvClient } from "../../client/client.ts";
+import { hasCode, KvError } from "../../core/errors.ts";
+import type { Output } from "../output/output.ts";
+
+/**
+ * Names the users who are granted this bucket. A grant is for a name, so that it can precede its bucket, and so it also
+ * outlasts the bucket. Dropping it instead would turn a reader of that bucket alone into a monitoring user.
+ */
+export async function warnOfGrants(
+  bucket: string,
+  {
+    client,
+    output,
+    ...options
+  }: RequestOptions & { readonly client: KvClient; readonly output: Output },
+): Promise<void> {
+  const list = await client.admin.users(options).catch(async (error: unknown) => {
+    if (!(error instanceof KvError)) throw error;
+    // A release before 0.9.0, or a proxy.
+    if (!hasCode(error, "route-not-found"))
+      await output.warn(
+        `cannot tell who may use the name '${bucket}' (${error.message}): check \`kv user ls\``,
+      );
+    return undefined;
+  });
+  if (list === undefined) return;
+  const names = list.users
+    .filter(({ buckets }) => buckets?.includes(bucket))
+    .map(({ name }) => name);
+  if (names.length > 0)
+    await output.warn(
+      `these users may use any bucket named '${bucket}': ${names.join(", ")}. To end that, run \`kv user rm NAME\` or \`kv user set NAME --buckets …\``,
+    );
+  if (list.nodesWithFile.length > 0)
+    await output.note(
+      `the users file on ${list.nodesWithFile.join(", ")} may grant the name '${bucket}'`,
+    );
+}
