@@ -17,8 +17,10 @@ export interface Manifest {
   /** The cluster identity. Absent before finalisation, and up to release 0.7.0: use {@link identityOf}. */
   readonly identity?: string | undefined;
   readonly release: string;
-  /** Whether the cluster had users, which no backup includes. Releases up to 0.8.0 omit it. */
+  /** Whether the cluster had users. Releases up to 0.8.0 omit it. */
   readonly hadUsers?: boolean | undefined;
+  /** The cluster's users at the end of the backup, as in a users file. Releases up to 0.9.0 omit and ignore it. */
+  readonly users?: object | undefined;
   /** ISO 8601. Everything that was acknowledged before it is in the backup. */
   readonly from: string;
   /** No write that began after this time is in the backup. */

@@ -267,7 +267,7 @@ function addExport(group: KvCommand, { signal }: Shell): void {
     .command("export")
     .summary("print the cluster's users as a users file")
     .description(
-      "Prints the cluster's users with the hashes of their tokens. Backups and mirrors do not include them.",
+      "Prints the cluster's users with the hashes of their tokens. Mirrors do not copy them.",
     )
     .examples("kv user export > users.json");
   command.run(async (output, _flags: unknown, self: Command) => {

@@ -1,8 +1,9 @@
 import type { ClusterStatus, KvClient } from "../../client/client.ts";
 import { isOpen, openSiteNotes } from "../../health/access-problems.ts";
+import type { Manifest } from "../backup/manifest.ts";
 import type { Output } from "../output/output.ts";
 
-// Neither backups nor mirrors carry users, so they can copy protected data into a cluster that serves everybody.
+// Restores and mirrors can copy protected data into a cluster that serves everybody.
 
 interface ClusterAccess {
   readonly client: Pick<KvClient, "admin">;
@@ -10,16 +11,16 @@ interface ClusterAccess {
   readonly signal: AbortSignal;
 }
 
-/** @param hadUsers undefined if the backup does not say */
 export async function warnOfOpenRestore(
-  hadUsers: boolean | undefined,
+  { hadUsers, users }: Pick<Manifest, "hadUsers" | "users">,
   access: ClusterAccess,
   output: Output,
 ): Promise<void> {
   const status = hadUsers === false ? undefined : await firstStatus(access);
   if (status === undefined || !isOpen(status)) return;
+  const advice = users ? "add --include-users --enable" : "run `kv user import FILE --enable`";
   await output.warn(
-    `the backup's cluster ${hadUsers === true ? "had" : "may have had"} users, but this one has none, so anyone who reaches it can read and write the restored keys: run \`kv user import FILE --enable\``,
+    `the backup's cluster ${hadUsers === true ? "had" : "may have had"} users, but this one has none, so anyone who reaches it can read and write the restored keys: ${advice}`,
   );
 }
 

@@ -23,6 +23,7 @@ import { deletedKeysFinder } from "../../backup/unidentified-keys.ts";
 import { tokenFloorOf } from "../../backup/token-floor.ts";
 import type { TransactionModules } from "../../backup/transactions/complete.ts";
 import { reportTransactions, warnOfTransactions } from "../../backup/transactions/verdict.ts";
+import { userCount, usersToBackUp } from "../../backup/users.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { hasCode } from "../../../core/errors.ts";
 import type { MirrorStatus } from "../../../core/mirror/status.ts";
@@ -54,6 +55,8 @@ interface CreateFlags extends GlobalFlags {
   readonly since?: string;
   readonly consistent?: boolean;
   readonly includeLeases?: boolean;
+  /** false: `--no-users`. */
+  readonly users: boolean;
 }
 
 export function addBackupCreate(group: KvCommand, shell: Shell): void {
@@ -68,6 +71,7 @@ export function addBackupCreate(group: KvCommand, shell: Shell): void {
     )
     .option("--consistent", "copy the strong buckets as of one moment, or fail")
     .option("--include-leases", "also copy held locks and other leases")
+    .option("--no-users", "leave out the users and the hashes of their tokens")
     .examples(
       "kv backup create /backups",
       "kv backup create /backups --consistent",
@@ -80,7 +84,7 @@ export function addBackupCreate(group: KvCommand, shell: Shell): void {
 
 const DESCRIPTION = `Writes the buckets that you may read to a new compressed file, and prints its
 name. Exit code 9: the backup is partial because a bucket was unavailable, or
-one that --since needs is damaged.
+one that --since needs is damaged. An operator's backup includes the users.
 
 To keep transactions whole, it may pause new ones, for up to a second at a
 time. That needs the role operator, and a node rather than a proxy in -e.
@@ -96,6 +100,7 @@ async function create(
   const { signal } = shell;
   const endpoints = endpointsOf(flags);
   const toStdout = path === "-";
+  const quiet = flags.quiet === true;
   if (toStdout && shell.stdout.isTTY === true) {
     throw new CliError(
       EXIT.usage,
@@ -111,7 +116,7 @@ async function create(
   }
   const file = toStdout ? path : await newPath(path, clusterId, Date.now());
   await using earlier = await earlierOf(flags.since, { cluster, file });
-  if (earlier !== undefined) await verifyParents(earlier, { quiet: flags.quiet === true, shell });
+  if (earlier !== undefined) await verifyParents(earlier, { quiet, shell });
   const before = earlier === undefined ? await rowsBefore(clusterId, file) : undefined;
   const isInFolder = file !== path;
   const warnOfPruning = (error: unknown) =>
@@ -119,11 +124,7 @@ async function create(
   if (isInFolder) await pruneUnfinished(clusterId, path).catch(warnOfPruning);
   const sink = await openSink(file, shell, { isNew: true });
   using _ = sink.part === undefined ? undefined : removeOnExit(sink.part);
-  const bar = {
-    bytes: before ?? "rows only",
-    verb: "backup",
-    quiet: flags.quiet === true,
-  } as const;
+  const bar = { bytes: before ?? "rows only", verb: "backup", quiet } as const;
   const progress = await Progress.open(bar, shell);
   const time = new NodeTime(client, { endpoints, signal });
   let rows = 0;
@@ -144,9 +145,12 @@ async function create(
       toStdout || cluster.identity === undefined
         ? undefined
         : await deletedKeysFinder({ clusterId, folder: dirname(file) }, modules);
+    const hadUsers = typeof status.access?.users === "string";
+    const warn = (text: string) => progress.print(() => output.warn(text));
+    const users = () => usersToBackUp({ hadUsers, isWanted: flags.users }, { ...modules, warn });
     const made = await createBackup(
-      { ...cluster, earlier, hadUsers: typeof status.access?.users === "string" },
-      { ...modules, ...mode, ...leases, findDeleted },
+      { ...cluster, earlier, hadUsers },
+      { ...modules, ...mode, ...leases, findDeleted, users },
     );
     signal.throwIfAborted();
     const written = isInFolder && made.omitted ? partialPath(file) : file;
@@ -200,15 +204,27 @@ async function report(
   const rows = made.buckets.reduce((sum, bucket) => sum + bucket.rows, 0);
   const files = made.needs.length + 1;
   const toStdout = file === "-";
+  const users = userCount(made) || undefined;
   const warning = mirrorWarning(made.buckets);
   if (warning !== undefined) await output.warn(warning);
   if (output.forPrograms && !toStdout) {
     await warnOfTransactions(made, output);
-    return output.json({ file, bytes, rows, from, to, files, consistent, transactions, omitted });
+    return output.json({
+      file,
+      bytes,
+      rows,
+      from,
+      to,
+      files,
+      consistent,
+      transactions,
+      omitted,
+      users,
+    });
   }
   if (!toStdout) await output.data(`${file}\n`);
   await output.note(
-    `rows ${rows}, ${sizeText(bytes, "decimal")}, ${rowsPerSecond} rows/s; contains every write ${omitted ? "to its buckets " : ""}acknowledged before ${fromText(from)}, and ` +
+    `rows ${rows}, ${users ? `users ${users}, ` : ""}${sizeText(bytes, "decimal")}, ${rowsPerSecond} rows/s; contains every write ${omitted ? "to its buckets " : ""}acknowledged before ${fromText(from)}, and ` +
       `nothing begun after ${to}`,
   );
   if (consistent !== undefined) await output.note(consistencyText(consistent, made.buckets));

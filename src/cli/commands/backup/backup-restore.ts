@@ -11,6 +11,7 @@ import { lostClusterBackup, useOf } from "../../backup/folder.ts";
 import { clusterOf, type BucketCopy, type Manifest } from "../../backup/manifest.ts";
 import { mirrorWarning } from "../../backup/mirror-points.ts";
 import { awaitTokenFloor, timestampAt } from "../../backup/token-floor.ts";
+import { planUsers, type UsersFlags } from "../../backup/users.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { concurrencyOption, wholeNumber } from "../../key-options.ts";
@@ -22,9 +23,10 @@ import type { Shell } from "../../shell.ts";
 import { BULK_OPTIONS } from "../../rows/row-client.ts";
 import { LwwGuard } from "../../backup/restore/lww-guard.ts";
 import { reportOmitted } from "../../backup/partial.ts";
+import { warnOfGrants } from "../../users/bucket-grants.ts";
 import { warnOfOpenRestore } from "../../users/open-cluster.ts";
 
-interface RestoreFlags extends KeysFlags {
+interface RestoreFlags extends KeysFlags, Pick<UsersFlags, "includeUsers"> {
   readonly only?: string;
   readonly tokenFloor?: number;
   readonly dryRun?: boolean;
@@ -51,6 +53,11 @@ export function addBackupRestore(group: KvCommand, shell: Shell): void {
       "--include-leases",
       "also restore locks, and let --existing replace overwrite held ones",
     )
+    .option("--include-users", "also restore the users, after the keys; your own token stays valid")
+    .option(
+      "--enable",
+      "with --include-users: confirm that a cluster without users will refuse anonymous clients",
+    )
     .option("--only <BUCKET>", "restore only this bucket")
     .option("--as <NAME>", "with --only: restore it under this name")
     .option("--from <PART>", "resume an interrupted restore at this part", wholeNumber, 1)
@@ -63,12 +70,12 @@ export function addBackupRestore(group: KvCommand, shell: Shell): void {
     .option("--dry-run", "change nothing; show what would be restored")
     .examples(
       "kv backup restore /backups --dry-run",
-      "kv backup restore /backups",
+      "kv backup restore /backups --include-users",
       "kv backup restore /backups --only carts --as carts-before",
       "kv backup restore /backups --existing replace --apply-deletes   # update a standby",
     );
   command.run((output, path: string, _flags: unknown, self: Command) =>
-    restore(path, self.optsWithGlobals<RestoreFlags>(), { output, shell }),
+    restore(path, self.optsWithGlobals<RestoreFlags>(), { command: self, output, shell }),
   );
 }
 
@@ -87,6 +94,7 @@ function parseToken(text: string): number {
 }
 
 interface CommandContext {
+  readonly command: Command;
   readonly output: Output;
   readonly shell: Shell;
 }
@@ -136,7 +144,9 @@ async function restore(
       "--token-floor applies to strong buckets, and this restore has none",
     );
   }
-  await warnOfOpenRestore(chain.last.manifest.hadUsers, access, output);
+  const restoreUsers = await planUsers(chain.last.manifest, { ...context, signal });
+  if (flags.includeUsers !== true) await warnOfOpenRestore(chain.last.manifest, access, output);
+  if (flags.as !== undefined) await warnOfGrants(flags.as, { client, output, signal });
   const end = async (): Promise<number> => (omitted ? reportOmitted(chain.last, output) : EXIT.ok);
   if (flags.dryRun === true) {
     const deletes = flags.applyDeletes === true ? await previewDeletes(job, modules) : undefined;
@@ -154,9 +164,15 @@ async function restore(
   for (const { name, before } of plans)
     await setProperties({ name, settings: before }, client, { signal, onWarning });
   const exitCode = await restoreKeys(job, modules);
-  if (exitCode !== EXIT.ok) return exitCode;
+  if (exitCode !== EXIT.ok) {
+    if (flags.includeUsers === true)
+      await onWarning("the users were not restored, because some keys were not");
+    return exitCode;
+  }
   for (const { name, deferred } of plans)
     await setProperties({ name, settings: deferred }, client, { signal, onWarning });
+  // Last, so that the applications' tokens work only once their keys are back.
+  await restoreUsers();
   return await end();
 }
 

@@ -1,0 +1,111 @@
+// The users in a backup. Its manifest has all of them, even if the backup is incremental.
+import type { Command } from "commander";
+import type { KvClient } from "../../client/client.ts";
+import { parseStoredUsers, type StoredUsers } from "../../core/access/stored-users.ts";
+import { userChanges } from "../../core/access/user-changes.ts";
+import { parseUsersJson, usersJson, type Users } from "../../core/access/users.ts";
+import { hasCode, KvError } from "../../core/errors.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+import type { Output } from "../output/output.ts";
+import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
+import { ClusterStore } from "../users/cluster-store.ts";
+import type { Manifest } from "./manifest.ts";
+
+/** The users with which `kv init` starts a cluster. */
+const INITIAL_USERS = new Set(["operator", "prometheus"]);
+
+export interface UsersFlags {
+  readonly includeUsers?: boolean;
+  readonly enable?: boolean;
+  readonly existing?: string;
+}
+
+interface BackupModules {
+  readonly client: KvClient;
+  readonly signal: AbortSignal;
+  readonly onNote: (text: string) => Promise<void>;
+  readonly warn: (text: string) => Promise<void>;
+}
+
+/** A failure only costs the backup its users, because its keys are worth having without them. */
+export async function usersToBackUp(
+  { hadUsers, isWanted }: { readonly hadUsers: boolean; readonly isWanted: boolean },
+  { client, onNote, signal, warn }: BackupModules,
+): Promise<Manifest["users"]> {
+  if (hadUsers && !isWanted) await onNote("the backup does not include the users: --no-users");
+  if (!hadUsers || !isWanted) return undefined;
+  let why = "they are in a file on the nodes; back up that file";
+  try {
+    const exported = await client.admin.exportUsers({ timeoutMs: ROW_TIMEOUT_MS, signal });
+    const { users } = parseStoredUsers(exported);
+    if (users.size > 0) return usersJson(users);
+  } catch (error) {
+    if (!(error instanceof KvError) || signal.aborted) throw error;
+    why = hasCode(error, "route-not-found")
+      ? "the endpoint is a proxy, or a node with a release before 0.9.0"
+      : error.message;
+  }
+  await warn(`the backup does not include the users: ${why}`);
+  return undefined;
+}
+
+export function userCount({ users }: Pick<Manifest, "users">): number {
+  return Object.keys(users ?? {}).length;
+}
+
+/**
+ * Checks that the users can be restored as the flags ask, or says that they will not be.
+ * @returns the step that restores them
+ */
+export async function planUsers(
+  manifest: Manifest,
+  { command, output, signal }: { command: Command; output: Output; signal: AbortSignal },
+): Promise<() => Promise<void>> {
+  const flags = command.opts<UsersFlags>();
+  const count = userCount(manifest);
+  if (flags.includeUsers !== true) {
+    if (flags.enable === true) throw new CliError(EXIT.usage, "--enable requires --include-users");
+    if (count > 0)
+      await output.note(
+        `the backup's users are not restored; --include-users restores all ${count}`,
+      );
+    else if (manifest.hadUsers === true)
+      await output.warn("the backup does not include its cluster's users, so none are restored");
+    return () => Promise.resolve();
+  }
+  if (count === 0)
+    throw new CliError(
+      EXIT.notFound,
+      "the backup has no users; nothing was restored",
+      "Omit --include-users.",
+    );
+  const saved = parseUsersJson(manifest.users);
+  const store = new ClusterStore(command, output, signal);
+  const first = await store.read();
+  if (first.users.size === 0 && flags.enable !== true) {
+    const advice = "Add --enable to confirm that it will refuse anonymous clients from then on.";
+    throw new CliError(EXIT.conflict, "the cluster stores no users; nothing was restored", advice);
+  }
+  restoredUsers(first, saved, flags);
+  return async () => {
+    await store.import((users) => restoredUsers({ ...first, users }, saved, flags));
+    await output.note(`restored the backup's users: ${[...saved.keys()].join(", ")}`);
+  };
+}
+
+/** Users that somebody has set up may be newer than the backup, so only `--existing` changes them. */
+function restoredUsers(
+  { revision, users }: StoredUsers,
+  saved: Users,
+  { existing }: UsersFlags,
+): Users {
+  const isNewCluster = revision <= 1 && [...users.keys()].every((name) => INITIAL_USERS.has(name));
+  const differing = userChanges(users, saved).map(({ user }) => user);
+  if (isNewCluster || differing.length === 0 || existing === "replace") return saved;
+  if (existing === "keep") return new Map([...saved, ...users]);
+  throw new CliError(
+    EXIT.conflict,
+    `the cluster already has users, and these differ from the backup: ${differing.join(", ")}`,
+    "Add --existing replace or --existing keep. Both bring back users that were removed since the backup.",
+  );
+}
