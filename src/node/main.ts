@@ -35,6 +35,7 @@ import {
   recordOwner,
 } from "./io/level/database.ts";
 import { showLevelStats } from "./io/level/level-stats.ts";
+import { exposureWarnings } from "./io/files/exposure.ts";
 import { AppliedFiles, type WatchedFilesModules } from "./io/files/watched-files.ts";
 import { closeInheritedDatabaseFiles, connectionsWithin } from "./io/files/open-files.ts";
 import { HttpMirrorLink } from "./io/mirror/http-mirror-link.ts";
@@ -72,6 +73,8 @@ import { createSeeder, readInitialUsers } from "./http/access/initial-users.ts";
 
 const READY_POLL_MS = 20;
 const WORKER_WARNING_MS = 60_000;
+/** A recorded handshake, or any cursor, lets an attacker test guesses of the secret offline. */
+const SECRET_LENGTH_MIN = 16;
 
 export interface RunningNode {
   readonly clientAddress: Address;
@@ -357,6 +360,7 @@ async function openResources(
   const certificates = await certificatesOf(config, watching);
   if (channel === undefined) {
     warnOfTransitionalSettings(config, { secret, telemetry });
+    warnOfWeakSecrets(config, { secret, telemetry });
     warnOfSharedAddresses(config, telemetry);
     warnOfUntestedRuntime(process.versions.node, telemetry);
   }
@@ -396,6 +400,19 @@ function warnOfTransitionalSettings(
   if (secret.accepted.length > 1) log.warn({}, "the previous secret is still accepted");
   if (tlsOptional !== "none")
     log.warn({ tlsOptional }, "connections without TLS are still accepted");
+}
+
+function warnOfWeakSecrets(
+  { mirrorTokens, secretFile, secretFormerFile, tlsKey }: Config,
+  { secret, telemetry: { log } }: Pick<ProcessResources, "secret" | "telemetry">,
+): void {
+  for (const text of exposureWarnings([secretFile, secretFormerFile, tlsKey, mirrorTokens]))
+    log.warn({}, text);
+  if ((secret.accepted[0]?.length ?? Infinity) < SECRET_LENGTH_MIN)
+    log.warn(
+      {},
+      `the cluster secret has fewer than ${SECRET_LENGTH_MIN} characters, so it can be guessed: rotate it to one from \`openssl rand -hex 32\` (docs/operate/security.md#rotate-the-secret)`,
+    );
 }
 
 /** Only a warning: a list that still names a dead member at its successor's address must not prevent a start. */

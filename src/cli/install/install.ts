@@ -2,8 +2,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../../core/errors.ts";
+import { exposureWarnings } from "../../node/io/files/exposure.ts";
 import { CliError, EXIT, Interrupted } from "../exit-code.ts";
 import type { Output } from "../output/output.ts";
+import { BUNDLE_FILES, FORMER_SECRET_FILE } from "../provision/bundle.ts";
 import {
   checkData,
   checkIdentity,
@@ -69,6 +71,9 @@ export async function install(
   await runChecks(installation, skipCheck?.split(",") ?? []);
   if (!machine.isSuperuser)
     await output.note("only root can check the access of the service's account");
+  const secrets = [BUNDLE_FILES.secretFile, FORMER_SECRET_FILE, BUNDLE_FILES.tlsKey];
+  for (const text of exposureWarnings(secrets.map((name) => join(options.source, name))))
+    await output.warn(text);
 
   const { bundle, service, isRunning } = installation;
   const needed = [...stepsOf(installation)];

@@ -108,5 +108,7 @@ export function variablesOf(text: string): Variables {
 function searchPathOf({ root, nodeProgram }: Machine): string {
   const first = SYSTEM_PATH.map((folder) => join(root, folder, "node")).find(existsSync);
   const isThisOne = first !== undefined && realpathSync(first) === join(root, nodeProgram);
-  return [...(isThisOne ? [] : [dirname(nodeProgram)]), ...SYSTEM_PATH].join(":");
+  // snapd deletes a revision after a few automatic refreshes.
+  const folder = dirname(nodeProgram).replace(/(?<=\/snap\/[^/]+\/)x?\d+(?=\/)/, "current");
+  return [...(isThisOne ? [] : [folder]), ...SYSTEM_PATH].join(":");
 }

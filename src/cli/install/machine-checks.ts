@@ -5,6 +5,7 @@ import { createServer } from "node:net";
 import { dirname, join } from "node:path";
 import type { Address } from "../../core/address.ts";
 import { KvError } from "../../core/errors.ts";
+import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { closeServer, listen } from "../../node/io/listen.ts";
 import { shellWord } from "../output/quoting.ts";
 import type { Installation } from "./installation.ts";
@@ -43,7 +44,8 @@ export async function* checkPorts({ config, isRunning }: Installation): AsyncGen
     const error = await listenError(address);
     if (error?.code === "address-in-use")
       yield `A port is taken: ${error.message}. \`ss -tanp 'sport = ${address.port}'\` names the process.`;
-    else if (error !== undefined)
+    // Without root, as in a dry run, only the service may use a port below 1024.
+    else if (error !== undefined && !hasErrno(error.cause, "EACCES"))
       yield `The node ${error.message}. Behind NAT, set ${variable}=0.0.0.0:${address.port} in ${ENV_FILE}.`;
   }
 }

@@ -34,7 +34,7 @@ export interface Step {
 }
 
 export function* stepsOf(installation: Installation): Generator<Step> {
-  const { machine, account, data, searchPath, service } = installation;
+  const { machine, account, config, data, searchPath, service } = installation;
   const { root, packageFolder } = machine;
   if (account === undefined) yield command(machine, USERADD);
   yield* configSteps(installation);
@@ -44,7 +44,8 @@ export function* stepsOf(installation: Installation): Generator<Step> {
     join(root, packageFolder, "deploy/systemd/quorate.service"),
     "utf8",
   );
-  const unit = unitOf(template, { packageFolder, searchPath, data });
+  const ports = [config.listen.port, ...(config.role === "member" ? [config.peerListen.port] : [])];
+  const unit = unitOf(template, { packageFolder, searchPath, data, ports });
   const installed = textOf(root, UNIT_FILE);
   if (installed !== unit) {
     const apply = (): Promise<void> => replace(join(root, UNIT_FILE), unit, 0o644);

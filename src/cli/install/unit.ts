@@ -11,14 +11,21 @@ export const DATA_DEFAULT = "/var/lib/quorate";
 /** Later releases recognise their units by this text. */
 export const UNIT_MARK = "# Written by `kv install`";
 
+const UNPRIVILEGED_PORT_MIN = 1_024;
+
 interface UnitOptions {
   readonly packageFolder: string;
   readonly searchPath: string;
   /** Undefined for a coordinator-only node. */
   readonly data: string | undefined;
+  /** The ports on which the node listens. */
+  readonly ports: readonly number[];
 }
 
-export function unitOf(template: string, { packageFolder, searchPath, data }: UnitOptions): string {
+export function unitOf(
+  template: string,
+  { packageFolder, searchPath, data, ports }: UnitOptions,
+): string {
   const docs = encodeURI(`file:${packageFolder}/docs/operate/install.md`).replaceAll("%", "%%");
   // Without the dependency, the node could start before its disk is mounted.
   const mount = data === undefined ? "" : `\nRequiresMountsFor="${data}"`;
@@ -37,6 +44,17 @@ export function unitOf(template: string, { packageFolder, searchPath, data }: Un
       /^(?:StateDirectory.*\n)+/m,
       data === undefined ? "" : `ReadWritePaths="${data}"\n`,
     ]);
+  }
+  if (ports.some((port) => port > 0 && port < UNPRIVILEGED_PORT_MIN)) {
+    const capability = "CAP_NET_BIND_SERVICE";
+    edits.push(
+      [
+        /^CapabilityBoundingSet=$/m,
+        `CapabilityBoundingSet=${capability}\nAmbientCapabilities=${capability}`,
+      ],
+      // A capability in a private user namespace does not apply to the machine's network.
+      [/^PrivateUsers=.*\n/m, ""],
+    );
   }
   return edits.reduce((unit, [lines, replacement]) => {
     assert(lines.test(unit), `quorate.service has lines that match ${lines.source}`);

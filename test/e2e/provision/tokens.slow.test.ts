@@ -1,7 +1,6 @@
 // One real node, which runs from its bundle. The commands go through a shell, because its redirections matter.
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { join } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
 import { expect, onTestFinished, test, vi } from "vitest";
@@ -24,7 +23,11 @@ async function oneNode() {
   let kill = (): Promise<unknown> => Promise.resolve();
   onTestFinished(() => kill().then(() => {}));
   const start = async (): Promise<void> => {
-    const child = spawn(join(PROJECT, "kv"), ["serve", "prod/n1"], { cwd, env, stdio: "ignore" });
+    const child = spawn("sh", ["-c", "exec kv serve prod/n1 > n1.log 2>&1"], {
+      cwd,
+      env,
+      stdio: "ignore",
+    });
     const exit = once(child, "exit");
     kill = () => (child.kill("SIGKILL"), exit);
     await vi.waitFor(() => sh("kv put greeting hello"), WAIT);
@@ -62,4 +65,18 @@ test("an emptied node accepts no token that was revoked before its bundle was up
   await start();
   for (const file of ["first.token", "second.token", "prod/prometheus.token"])
     await expectRevoked(file);
+});
+
+test("a short secret is reported, and so is a key that every account can reach and read", async () => {
+  const { sh, start, kill } = await oneNode();
+  expect(
+    await sh("chmod 755 .; chmod 644 prod/ca.key; kv init prod --update; cat n1.log"),
+  ).not.toMatch(/every account|guessed/);
+  await kill();
+  await sh(
+    "chmod 755 prod prod/n1; chmod 644 prod/n1/node.key; echo short | tee prod/secret prod/n1/secret",
+  );
+  await start();
+  expect(await sh("kv init prod --update")).toContain("can read prod/ca.key");
+  expect(await sh("cat n1.log")).toMatch(/can read \S+node.key.*fewer than 16 characters/s);
 });

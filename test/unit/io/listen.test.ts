@@ -15,6 +15,12 @@ test("listen() fails with address-in-use and names the address if another server
   });
 });
 
+test("an address that no interface has is not a wrong option, because it may appear later", async () => {
+  await expect(listen(createServer(), { host: "192.0.2.1", port: 0 })).rejects.toMatchObject({
+    code: "address-unavailable",
+  });
+});
+
 // On macOS a server may listen on the port of an outgoing connection.
 test.runIf(process.platform === "linux")(
   "if an outgoing connection occupies the port, the error from listen() says so",

@@ -1,5 +1,6 @@
 import { spawn, type ChildProcess } from "node:child_process";
 import type { Socket } from "node:net";
+import { existsSync } from "node:fs";
 import process from "node:process";
 import type { NodeId } from "../../../core/ids.ts";
 import { METRICS, type MetricName } from "../../../ports/metrics.ts";
@@ -75,7 +76,9 @@ export class WorkerProcess {
     this.#modules = modules;
     // An inspector's port is taken by the member.
     const flags = process.execArgv.filter((flag) => !flag.startsWith("--inspect"));
-    this.#child = spawn(process.execPath, [...flags, mainFile, "serve", "--as-worker"], {
+    // An upgrade of Node.js, such as a snap's refresh, may have deleted the program that this process runs.
+    const program = existsSync(process.execPath) ? process.execPath : "node";
+    this.#child = spawn(program, [...flags, mainFile, "serve", "--as-worker"], {
       stdio: ["ignore", "ignore", "inherit", "ipc"],
     });
     this.ended = new Promise<string>((resolve) => {

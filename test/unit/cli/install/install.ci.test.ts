@@ -60,6 +60,27 @@ describe.skipIf(!needs("openssl"))("kv install", () => {
     expect(machine.read(UNIT_FILE)).not.toContain("/opt/node");
   });
 
+  test.each(["/snap/node", "/var/lib/snapd/snap/node"])(
+    "follows the current revision of %s",
+    async (snap) => {
+      machine.nodeProgram = `${snap}/11560/bin/node`;
+      await machine.install();
+      expect(machine.read(UNIT_FILE)).toContain(`PATH=${snap}/current/bin:`);
+    },
+  );
+
+  test("grants a capability only for a port below 1024", async () => {
+    await machine.install();
+    const privileges = (): unknown => machine.read(UNIT_FILE).match(/^(\w*Capab|PrivateUsers).*/gm);
+    expect(privileges()).toEqual(["CapabilityBoundingSet=", "PrivateUsers=yes"]);
+    machine.write("etc/quorate/quorate.env", "KV_LISTEN=127.0.0.1:443\n");
+    await machine.install();
+    expect(privileges()).toEqual([
+      "CapabilityBoundingSet=CAP_NET_BIND_SERVICE",
+      "AmbientCapabilities=CAP_NET_BIND_SERVICE",
+    ]);
+  });
+
   test("when repeated, keeps the operator's options and --data, and repairs a file's mode", async () => {
     await machine.install({ data: "/mnt/disk 2/kv" });
     expect(machine.read(UNIT_FILE)).toMatch(

@@ -93,6 +93,7 @@ const EXPECTED: Readonly<Record<ErrorCode, number>> = {
   "directory-unusable": 1,
   "disk-full": 1,
   "address-in-use": 1,
+  "address-unavailable": 1,
 };
 
 test.for(Object.keys(ERRORS) as ErrorCode[])(
