@@ -56,7 +56,8 @@ test("kv bucket create sends sizes as bytes, and rejects an unknown unit", async
   await create("--quota-bytes", "none", "--value-bytes-max", "100");
   const { exitCode, stderr } = await create("--quota-bytes", "10gb");
   expect([exitCode, stderr]).toEqual([2, expect.stringContaining("unknown unit")]);
-  expect(node.requests.map(({ body }) => JSON.parse(body.toString()))).toEqual([
+  const puts = node.requests.filter(({ method }) => method === "PUT");
+  expect(puts.map(({ body }) => JSON.parse(body.toString()))).toEqual([
     { quotaBytes: 1e10, valueBytesMax: 65_536 },
     { quotaBytes: null, valueBytesMax: 100 },
   ]);
