@@ -32,7 +32,20 @@ export function utf8Text(bytes: Uint8Array): string | undefined {
 
 /** One character per byte (ISO 8859-1), the form in which bytes serve as a Map key. */
 export function latin1Text(bytes: Uint8Array): string {
-  return view(bytes).toString("latin1");
+  return latin1Part(bytes, 0, bytes.length);
+}
+
+/** An array of character codes for each length up to 20. Such a text is made faster here than in native code. */
+const CODES: readonly number[][] = Array.from({ length: 21 }, (_, length) =>
+  Array.from({ length }, () => 0),
+);
+
+/** Like {@link latin1Text}, for the bytes from `start` to `end`, which must be within them. */
+export function latin1Part(bytes: Uint8Array, start: number, end: number): string {
+  const codes = end - start < CODES.length ? CODES[end - start] : undefined;
+  if (codes === undefined) return view(bytes).toString("latin1", start, end);
+  for (let at = 0; at < codes.length; at++) codes[at] = bytes[start + at] ?? 0;
+  return String.fromCharCode(...codes);
 }
 
 export function latin1(text: string): Uint8Array {

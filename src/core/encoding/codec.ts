@@ -1,4 +1,5 @@
 import { assert } from "../assert.ts";
+import { latin1Part } from "./bytes.ts";
 import { crc32 } from "./hash.ts";
 import { Buffer } from "./native/buffer.ts";
 
@@ -243,7 +244,7 @@ export class ByteReader {
   /** ISO 8859-1 characters. */
   text(length: number): string {
     const at = this.#advance(length);
-    return this.#buffer.toString("latin1", at, at + length);
+    return latin1Part(this.#buffer, at, at + length);
   }
 
   rest(): Uint8Array {

@@ -17,7 +17,7 @@ const BLOCK_BYTES = 64;
 const INNER_PAD = 0x36;
 const OUTER_PAD = 0x5c;
 
-/** Four tables of 256 entries: what a byte contributes to the CRC when 0 to 3 further bytes follow it. */
+/** Eight tables of 256 entries: what a byte contributes to the CRC when 0 to 7 further bytes follow it. */
 const CRC_TABLE = crcTable();
 
 /**
@@ -30,14 +30,17 @@ export function crc32(bytes: Uint8Array, seed = 0, start = 0, end: number = byte
   }
   let crc = ~seed;
   let at = start;
-  // Slicing-by-4: one lookup in each of the four tables consumes four bytes.
-  for (; at + 4 <= end; at += 4) {
-    crc ^= u32LittleEndian(bytes, at);
+  // Slicing-by-8: one lookup in each of the eight tables consumes eight bytes.
+  for (; at + 8 <= end; at += 8) {
     crc =
-      crcEntry(768 + (crc & 0xff)) ^
-      crcEntry(512 + ((crc >>> 8) & 0xff)) ^
-      crcEntry(256 + ((crc >>> 16) & 0xff)) ^
-      crcEntry(crc >>> 24);
+      crcEntry(1792 + ((crc ^ (bytes[at] ?? 0)) & 0xff)) ^
+      crcEntry(1536 + (((crc >>> 8) ^ (bytes[at + 1] ?? 0)) & 0xff)) ^
+      crcEntry(1280 + (((crc >>> 16) ^ (bytes[at + 2] ?? 0)) & 0xff)) ^
+      crcEntry(1024 + ((crc >>> 24) ^ (bytes[at + 3] ?? 0))) ^
+      crcEntry(768 + (bytes[at + 4] ?? 0)) ^
+      crcEntry(512 + (bytes[at + 5] ?? 0)) ^
+      crcEntry(256 + (bytes[at + 6] ?? 0)) ^
+      crcEntry(bytes[at + 7] ?? 0);
   }
   for (; at < end; at++) crc = crcEntry((crc ^ (bytes[at] ?? 0)) & 0xff) ^ (crc >>> 8);
   return ~crc >>> 0;
@@ -67,17 +70,8 @@ function crcEntry(index: number): number {
   return CRC_TABLE[index] ?? 0;
 }
 
-function u32LittleEndian(bytes: Uint8Array, at: number): number {
-  return (
-    (bytes[at] ?? 0) |
-    ((bytes[at + 1] ?? 0) << 8) |
-    ((bytes[at + 2] ?? 0) << 16) |
-    ((bytes[at + 3] ?? 0) << 24)
-  );
-}
-
 function crcTable(): Int32Array {
-  const table = new Int32Array(4 * 256);
+  const table = new Int32Array(8 * 256);
   for (let index = 0; index < table.length; index++) {
     // The first table follows from the polynomial; each further one stands for one more zero byte after the first.
     let crc = index < 256 ? index : (table[index - 256] ?? 0);

@@ -19,7 +19,8 @@ export interface SlotRange {
 }
 
 export function slotOf(key: RecordKey): number {
-  return hash32(key) % SLOT_COUNT;
+  // `SLOT_COUNT` is a power of two. Unlike `%`, `&` gives an integer that objects hold without allocating.
+  return hash32(key) & (SLOT_COUNT - 1);
 }
 
 /**

@@ -65,7 +65,7 @@ export function readBallot(reader: ByteReader): Ballot {
   return ballotAt(source, at);
 }
 
-/** Takes a quarter of the time of `reader.text`, which matters because a `strong` write decodes about twenty ballots. */
+/** Faster than `reader.text`, which matters because a `strong` write decodes about twenty ballots. */
 function ballotAt(source: Uint8Array, at: number): Ballot {
   const byte = (offset: number): number => source[at + offset] ?? 0;
   // oxfmt-ignore

@@ -1,4 +1,5 @@
 import { msOfTimestamp } from "../../../core/hlc.ts";
+import type { RecordKey } from "../../../core/record-key.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
 import type { Instant } from "../../../ports/clock.ts";
 import type { PeerTableModules } from "./known-member.ts";
@@ -23,11 +24,19 @@ export class FutureTimestamps {
     this.#modules = modules;
   }
 
-  note(record: KvRecord): void {
+  /** @param writes those of one message. A Paxos promise has no record. */
+  note(writes: readonly { readonly key: RecordKey; readonly record?: KvRecord }[]): void {
+    const wallMs = this.#modules.clock.wallMs();
+    for (const { record } of writes) {
+      if (record === undefined) continue;
+      const aheadMs = msOfTimestamp(record.timestamp) - wallMs;
+      if (aheadMs > this.#limitMs) this.#report(record, aheadMs);
+    }
+  }
+
+  #report(record: KvRecord, aheadMs: number): void {
     const { timestamp } = record;
     const { clock, telemetry } = this.#modules;
-    const aheadMs = msOfTimestamp(timestamp) - clock.wallMs();
-    if (aheadMs <= this.#limitMs) return;
     telemetry.metrics.timestampsAhead.with().add();
     if (clock.now() - this.#loggedAt < LOG_EVERY_MS) return;
     this.#loggedAt = clock.now();

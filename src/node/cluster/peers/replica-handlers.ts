@@ -36,7 +36,7 @@ export function replicaHandlers({
     timestamp: (query, { deadline, respond, span }) =>
       replica.queryTimestamp(query, deadline, respond, span),
     write: ({ key, record, durability }, { deadline, respond, span }) => {
-      futureTimestamps.note(record);
+      futureTimestamps.note([{ key, record }]);
       // No object spread here: on Node 20, a spread followed by a property takes 1.5 µs.
       replica.write({ key, record, durability, purpose: "client" }, deadline, respond, span);
     },
@@ -58,7 +58,7 @@ export function replicaHandlers({
     promise: (request, { deadline, respond, span }) =>
       replica.promise(request, deadline, respond, span),
     accept: (request, { deadline, respond, span }) => {
-      futureTimestamps.note(request.record);
+      futureTimestamps.note([request]);
       replica.accept(request, deadline, respond, span);
     },
     forward: ({ forward }, { deadline, respond, span }) =>
@@ -75,12 +75,11 @@ export function replicaHandlers({
       replica.queryTimestamps(queries, call.deadline, groupResponder(call), call.span),
     "write-many": (group, call) => {
       // Mirrored writes have the timestamps of another cluster, which say nothing about this cluster's clocks.
-      if (group.isMirrored !== true)
-        for (const { record } of group.writes) futureTimestamps.note(record);
+      if (group.isMirrored !== true) futureTimestamps.note(group.writes);
       replica.writeMany(group, call.deadline, groupResponder(call), call.span);
     },
     "vote-many": ({ requests }, call) => {
-      for (const vote of requests) if (vote.kind === "accept") futureTimestamps.note(vote.record);
+      futureTimestamps.note(requests);
       replica.voteMany(requests, call.deadline, groupResponder(call), call.span);
     },
     "forward-many": ({ requests }, call) =>

@@ -383,13 +383,16 @@ export class CommitQueue {
   #schedule(): void {
     if (this.#isRunScheduled || this.#running !== undefined) return;
     this.#isRunScheduled = true;
-    this.#modules.clock.soon(() => {
-      this.#isRunScheduled = false;
-      // `close` may have done the work. `#run` would then clear `#running` before this line sets it, and it would stay
-      // set.
-      if (this.#hasWork()) this.#running ??= this.#run();
-    });
+    this.#modules.clock.soon(this.#runScheduled);
   }
+
+  /** A field, because a closure in `#schedule` would allocate for every write, even one that schedules nothing. */
+  readonly #runScheduled = (): void => {
+    this.#isRunScheduled = false;
+    // `close` may have done the work. `#run` would then clear `#running` before this line sets it, and it would stay
+    // set.
+    if (this.#hasWork()) this.#running ??= this.#run();
+  };
 
   /** Each round runs at most one read, one copy and one batch of writes, so that none of them starves the others. */
   async #run(): Promise<void> {

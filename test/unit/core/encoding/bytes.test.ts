@@ -6,9 +6,11 @@ import {
   concatBytes,
   copyBytes,
   equalBytes,
+  equalParts,
   fromBase64url,
   hex,
   latin1,
+  latin1Part,
   latin1Text,
   utf8,
   utf8Text,
@@ -127,6 +129,17 @@ describe("order and equality", () => {
       },
       2_000,
     );
+  });
+
+  test("a part is converted and compared in place, at every length on either side of the native limits", () => {
+    const bytes = Uint8Array.from({ length: 70 }, (_, at) => 255 - at);
+    for (let length = 0; length <= 64; length++) {
+      const part = bytes.slice(3, 3 + length);
+      expect(latin1Part(bytes, 3, 3 + length)).toBe(String.fromCodePoint(...part));
+      const other = Uint8Array.of(0, ...part, 0);
+      expect(equalParts(bytes, 3, other, 1, length)).toBe(true);
+      expect(equalParts(bytes, 3, other, 1, length + 1)).toBe(false);
+    }
   });
 
   test("concatBytes joins its parts in order", () => {

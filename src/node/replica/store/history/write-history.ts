@@ -202,7 +202,7 @@ export class WriteHistory implements EvictedWrites {
     for (const { siblings } of entries) {
       for (const sibling of siblings) {
         const { timestamp } = sibling;
-        if (!hasEvicted(recent, timestamp) || timestamp <= this.#agedUpTo()) continue;
+        if (!hasEvicted(recent, timestamp) || this.#isAged(timestamp)) continue;
         const { version } = sibling;
         const idHash = hash64(version.writeId) as WriteIdHash;
         if (version.content === undefined || findRecent(recent, idHash) !== undefined) continue;
@@ -219,10 +219,10 @@ export class WriteHistory implements EvictedWrites {
     }
   }
 
-  /** Ids up to this timestamp are not needed: `knownMs` reaches back to the fence or 10 minutes, whichever is older. */
-  #agedUpTo(): number {
+  /** Whether the id is no longer needed: `knownMs` reaches back to the fence or 10 minutes, whichever is older. */
+  #isAged(timestamp: HlcTimestamp): boolean {
     const { clock, fence } = this.#modules;
-    return Math.min(fence(), timestampOfMs(clock.wallMs() - RECENT_MS));
+    return timestamp <= fence() && timestamp <= timestampOfMs(clock.wallMs() - RECENT_MS);
   }
 
   /** Also called by a Paxos proposer, whose next proposal may need the ids before the local replica has committed. */
@@ -245,12 +245,11 @@ export class WriteHistory implements EvictedWrites {
     const { bytes, recentEnd } = before;
     const evictedAt = firstEvicted(before, after);
     if (evictedAt === recentEnd) return;
-    const agedUpTo = this.#agedUpTo();
     const isDecided = areConsecutive(before, after, evictedAt);
     for (let at = evictedAt; at < recentEnd; at += RECENT_ENTRY_BYTES) {
       const timestamp = timestampAt(bytes, at);
       // The writes are sorted newest first, so the remaining ones are too old as well.
-      if (timestamp <= agedUpTo) return;
+      if (this.#isAged(timestamp)) return;
       const id = this.#scopedToGeneration(key, keyedIdAt(key, bytes, at + ID_HASH_AT));
       const isNew = this.#isNew(id, timestamp, isDecided);
       if (isNew)
@@ -273,10 +272,10 @@ export class WriteHistory implements EvictedWrites {
 
   /** Like `noteEvicted`, for a counter. It lists its increments in a longer window, each with the resulting value. */
   noteEvictedIncrements(key: RecordKey, before: Uint8Array, after: Uint8Array): void {
-    const [agedUpTo, now] = [this.#agedUpTo(), this.#now()];
+    const now = this.#now();
     for (const evicted of evictedEntries(before, after)) {
       const { timestamp, operands: tag, isDecided, value: counter } = evicted;
-      if (timestamp <= agedUpTo) continue;
+      if (this.#isAged(timestamp)) continue;
       const id = this.#scopedToGeneration(key, keyedIncrementId(key, evicted));
       if (this.#isNew(id, timestamp, isDecided))
         this.#table.add(id, { timestamp, tag, flag: isDecided, counter }, now);
@@ -288,7 +287,7 @@ export class WriteHistory implements EvictedWrites {
     const entries = this.#table.find(
       this.#scopedToGeneration(key, keyedIncrementId(key, halvesOf(idHash))),
     );
-    const entry = entries.find(({ flag }) => flag) ?? entries[0];
+    const entry = entries.find(isFlagged) ?? entries[0];
     if (entry === undefined) return undefined;
     const { timestamp, tag: contentHash, flag: isDecided, counter } = entry;
     return { timestamp, contentHash, isDecided, counter };
@@ -314,7 +313,7 @@ export class WriteHistory implements EvictedWrites {
     const id = this.#scopedToGeneration(key, keyedIdOf(key, idHash));
     if (this.#hiddenIds.size > 0 && this.#hiddenIds.has(textOf(id))) return undefined;
     const entries = this.#table.find(id);
-    const entry = entries.find(({ flag }) => flag) ?? entries[0];
+    const entry = entries.find(isFlagged) ?? entries[0];
     return entry && { timestamp: entry.timestamp, contentHash: entry.tag, isDecided: entry.flag };
   }
 
@@ -373,6 +372,10 @@ export class WriteHistory implements EvictedWrites {
   #now(): number {
     return awakeNow(this.#modules.clock) + this.#timeOffsetMs;
   }
+}
+
+function isFlagged({ flag }: { readonly flag: boolean }): boolean {
+  return flag;
 }
 
 function recentIn(record: KvRecord): RecentRange {
