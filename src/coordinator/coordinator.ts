@@ -41,20 +41,17 @@ import { LeadingSlashLog } from "./admission/leading-slash-log.ts";
 import { Quotas, type QuotasModules } from "./admission/quotas.ts";
 import { WriteBudget, type BudgetReservation } from "./admission/write-budget.ts";
 import { Batches } from "./batching/batches.ts";
-import { RequestGate } from "./batching/request-gate.ts";
-import { SharedReads } from "./batching/shared-reads.ts";
 import { ChangeFeed } from "./changes/change-feed.ts";
 import type { WaitingSubscribers } from "./changes/waiting-subscribers.ts";
 import { explainKey } from "./explain.ts";
 import { listValues } from "./listing/list-values.ts";
 import { Listings } from "./listing/listings.ts";
 import { measureRead, measureWrite } from "./measure.ts";
-import type { ProtocolModules, SharedPhases } from "./protocol.ts";
+import type { ProtocolModules } from "./protocol.ts";
 import { PROTOCOLS } from "./protocols.ts";
-import { BackgroundRepairs } from "./rounds/background-repairs.ts";
-import { Deadline } from "./rounds/deadline.ts";
-import { SharedQueries } from "./rounds/query-timestamp.ts";
-import { sharedWrites } from "./rounds/replicate.ts";
+import { BackgroundRepairs } from "./quorum/read-repair.ts";
+import { Deadline } from "./engine/deadline.ts";
+import { promised, type Caller } from "./engine/caller.ts";
 import { bucketFor, placementOf, propertiesOf, quorumOf, targetOf, type Target } from "./target.ts";
 import { WaitingWrites } from "./waiting/waiting-writes.ts";
 import { Watcher } from "./watching/watcher.ts";
@@ -65,7 +62,7 @@ import { labelOfWrite } from "../core/key-operations.ts";
 import type { Intent } from "../core/version/strong/intent.ts";
 import { resolveIntent } from "./intents/resolve.ts";
 import { Transactions } from "./transactions/transactions.ts";
-import { lookupRequestOf, agreeOnId } from "./write-id-lookup.ts";
+import { lookupRequestOf, agreeOnId } from "./retries/write-id-lookup.ts";
 import { idPolicyOf } from "../core/attempts/id-policy.ts";
 import { assert } from "../core/assert.ts";
 import { hex } from "../core/encoding/bytes.ts";
@@ -101,13 +98,10 @@ export class Coordinator implements Operations {
   readonly #admission: Admission;
   readonly #batches: Batches;
   readonly #changeFeed: ChangeFeed;
-  readonly #gate: RequestGate;
   /** Warns of keys like `/a/1` in a bucket that is partitioned by its first segment: they all share a partition. */
   readonly #leadingSlashes: LeadingSlashLog;
   readonly #listings: Listings;
   readonly #quotas: Quotas;
-  readonly #sharedPhases: SharedPhases;
-  readonly #sharedReads: SharedReads;
   readonly #transactions: Transactions;
   readonly #watcher: Watcher;
   readonly #writeBudget: WriteBudget;
@@ -120,23 +114,15 @@ export class Coordinator implements Operations {
       generateWriteId: () => this.#writeIds.next(),
     };
     this.#admission = new Admission(options, modules);
-    this.#gate = new RequestGate(modules.clock);
-    this.#sharedPhases = {
-      queries: new SharedQueries(this.#modules),
-      writes: sharedWrites(this.#modules),
-    };
-    this.#sharedReads = new SharedReads(this.#modules);
     this.#writeBudget = new WriteBudget(options, modules);
     const shared = { ...modules, admission: this.#admission, writeBudget: this.#writeBudget };
     this.#leadingSlashes = new LeadingSlashLog(modules);
     this.#listings = new Listings(shared);
-    // The keys that a batch runs as single operations have left their group, so they must not join another.
-    const read = (request: ReadRequest): Promise<ReadResult> =>
-      this.#coordinate(keyReadOf(request), "alone");
+    const read = (request: ReadRequest): Promise<ReadResult> => this.read(request);
     this.#quotas = new Quotas(options.processes ?? 1, { ...shared, read });
     // A batch has acquired the quotas and the byte budget for all of its writes.
     const write = async (request: WriteRequest): Promise<WriteResult> =>
-      await this.#coordinate(keyWriteOf(request, request.timeoutMs), "alone");
+      await this.#coordinate(keyWriteOf(request, request.timeoutMs));
     this.#batches = new Batches(options, {
       ...this.#modules,
       ...shared,
@@ -168,7 +154,7 @@ export class Coordinator implements Operations {
   }
 
   read(request: ReadRequest): Promise<ReadResult> {
-    return this.#coordinate(keyReadOf(request), sharingOf(request));
+    return this.#coordinate(keyReadOf(request));
   }
 
   write(request: WriteRequest): Promise<WriteResult> {
@@ -198,9 +184,7 @@ export class Coordinator implements Operations {
         budget = await this.#writeBudget.acquire({ size, timeoutMs, refused, user, onRejected });
         ({ timeoutMs } = budget);
       }
-      // A write with `wait` has just checked that its client is still there, and must not wait again.
-      const sharing = wait === undefined ? sharingOf(request) : "alone";
-      const result = await this.#coordinate(keyWriteOf(withQuota, timeoutMs), sharing);
+      const result = await this.#coordinate(keyWriteOf(withQuota, timeoutMs));
       hasSucceeded = true;
       return result;
     } catch (error) {
@@ -213,25 +197,17 @@ export class Coordinator implements Operations {
   }
 
   /**
-   * The steps of every read and write of one key. Each wait is undefined unless it is needed, so that a lone request
-   * normally reaches its replicas synchronously. All steps share one timeout.
+   * The steps of every read and write of one key. Each wait is undefined unless it is needed, so that a request
+   * normally reaches the engine synchronously. All steps share one timeout.
    */
-  #coordinate(operation: KeyRead, sharing: Sharing): Promise<ReadResult>;
-  #coordinate(operation: KeyWrite, sharing: Sharing): Promise<WriteResult>;
-  async #coordinate(
-    operation: KeyRead | KeyWrite,
-    sharing: Sharing,
-  ): Promise<ReadResult | WriteResult> {
+  #coordinate(operation: KeyRead): Promise<ReadResult>;
+  #coordinate(operation: KeyWrite): Promise<WriteResult>;
+  async #coordinate(operation: KeyRead | KeyWrite): Promise<ReadResult | WriteResult> {
     const { op, request, timeoutMs, refused } = operation;
     const { clock, clusterConfig, reusedNames, telemetry } = this.#modules;
     const admission = this.#admission;
     const begun = clock.now();
     const until = admission.deadlineOf(begun, timeoutMs);
-
-    // On a busy node, start together with the other requests that have already arrived, to share rounds with them.
-    // A full node sheds its load at once.
-    const isBusy = !admission.isFull && (admission.inFlight > 0 || this.#gate.expectsMore(begun));
-    const isShared = sharing === "shared" && isBusy && (await this.#gate.wait()) > 1;
 
     // 1. Wait for a newer cluster configuration, if this node knows of one.
     const configWait = admission.caughtUp(refused, until, operation);
@@ -264,10 +240,11 @@ export class Coordinator implements Operations {
     const { version, needsLease } = route;
     const facts = { op, mode, key, request, timeoutMs, begun, refused, version, needsLease };
     const admitted = admission.begin(facts);
-    if (isShared) admitted.deadline.isolatedIn = request.bucket;
     try {
       // 5. Run the rounds against the replicas.
-      const result = await this.#runProtocol(operation, route, admitted.deadline);
+      const result = await promised<ReadResult | WriteResult>((caller) =>
+        this.#startProtocol(operation, route, admitted.deadline, caller),
+      );
       const recheck = admission.succeed(admitted);
       if (recheck !== undefined) await recheck;
       // Only the result of a read has this field, in every mode.
@@ -278,21 +255,17 @@ export class Coordinator implements Operations {
     }
   }
 
-  async #runProtocol(
+  #startProtocol(
     { op, request }: KeyRead | KeyWrite,
     { target, quorum }: Route,
     deadline: Deadline,
-  ): Promise<ReadResult | WriteResult> {
-    const modules = this.#modules;
+    caller: Caller<ReadResult | WriteResult>,
+  ): void {
     const protocol = PROTOCOLS[target.properties.mode];
-    const isShared = deadline.isolatedIn !== undefined;
-    if (op === "read") {
-      const read = { request, target, r: quorum, deadline };
-      return await (isShared ? this.#sharedReads.read(read) : protocol.read(read, modules));
-    }
-    const shared = isShared ? this.#sharedPhases : undefined;
-    const write = { request, content: request.content, target, w: quorum, deadline, shared };
-    return await protocol.write(write, modules);
+    if (op === "read")
+      return protocol.read({ request, target, r: quorum, deadline }, this.#modules, caller);
+    const write = { request, content: request.content, target, w: quorum, deadline };
+    protocol.write(write, this.#modules, caller);
   }
 
   async agreeOnWriteId(lookup: WriteIdLookup): Promise<AgreedWriteId> {
@@ -475,7 +448,7 @@ export class Coordinator implements Operations {
   }
 
   idle(): Promise<void> {
-    return this.#gate.released?.then(() => this.idle()) ?? this.#admission.idle();
+    return this.#admission.idle();
   }
 }
 
@@ -504,14 +477,6 @@ interface Route {
   /** The quorum is valid only while this node has the configuration lease. */
   readonly needsLease: boolean;
   readonly version: number;
-}
-
-/** Whether an operation may share its rounds with other requests. */
-type Sharing = "shared" | "alone";
-
-/** A session may need other replicas, and a shared round records no spans. */
-function sharingOf({ session, span }: ReadRequest | WriteRequest): Sharing {
-  return session === undefined && span === undefined ? "shared" : "alone";
 }
 
 function keyReadOf(request: ReadRequest): KeyRead {

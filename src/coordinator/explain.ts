@@ -2,14 +2,22 @@ import { readsNeeded, writesNeeded } from "../core/buckets/quorum-sizes.ts";
 import { explain } from "../core/explain/explanation.ts";
 import type { ReadResponse } from "../core/messages/response.ts";
 import type { ExplainResult } from "../ports/operations.ts";
-import type { Deadline } from "./rounds/deadline.ts";
-import { Round } from "./rounds/round.ts";
+import type { Deadline } from "./engine/deadline.ts";
+import type { RecordKey } from "../core/record-key.ts";
+import type { Phase } from "./engine/phase.ts";
+import { Round } from "./engine/round.ts";
 import type { Target } from "./target.ts";
 import type { ReplicaResponse } from "../core/response.ts";
 import { assert } from "../core/assert.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { Verdict } from "../core/quorum/tally.ts";
 import type { ProtocolModules } from "./protocol.ts";
+
+const EXPLAIN: Phase<RecordKey, ReadResponse> = {
+  name: "explain",
+  send: ({ replica, deadline, span }, key, onResponse) =>
+    replica.read(key, deadline, onResponse, span),
+};
 
 /**
  * Requests the record from all N replicas and explains those that arrive by the deadline. This is not a read: no quorum
@@ -24,18 +32,8 @@ export async function explainKey(
   const sizes = { n: preferenceList.length, r: readsNeeded(replicas), w: writesNeeded(replicas) };
   const properties = { ...target.properties, ...sizes };
   const responses = new AllResponses<ReadResponse>(preferenceList);
-  const round = new Round<ReadResponse>(
-    {
-      name: "explain",
-      replicas: preferenceList,
-      first: preferenceList.length,
-      quorum: responses,
-      deadline,
-      send: (replica, onResponse, span) => replica.read(key, deadline.at, onResponse, span),
-    },
-    modules,
-  );
-  await round.run();
+  const options = { item: key, replicas: preferenceList, quorum: responses, deadline };
+  await modules.engine.run(new Round({ phase: EXPLAIN, sharedKey: undefined, ...options }));
   const clock = modules.timestamps.reading();
   return { ...explain({ key, properties, clock, responses: responses.all() }), clock };
 }

@@ -1,8 +1,8 @@
 import { reasonText } from "../core/response.ts";
 import type { BucketProperties } from "../core/buckets/bucket.ts";
 import type { KvError } from "../core/errors.ts";
-import type { ForwardPlan } from "./rounds/forward-plan.ts";
-import { writeFailure } from "./rounds/replicate.ts";
+import type { ForwardPlan } from "./forwarding/forward-plan.ts";
+import { writeFailure } from "./quorum/replicate.ts";
 
 /**
  * A forwarded write as the key's sequencer runs it. `sequencing/local-sequencer.ts` builds this plan from the

@@ -1,5 +1,5 @@
 import type { ContextTokens } from "../core/causal/context-tokens.ts";
-import type { NodeId, WriteId } from "../core/ids.ts";
+import type { WriteId } from "../core/ids.ts";
 import type { SessionTokens } from "../core/session/session-tokens.ts";
 import type { KvRecord } from "../core/version/record.ts";
 import type { Content } from "../core/version/version.ts";
@@ -7,15 +7,13 @@ import { writeIdentity } from "../core/version/write-identity.ts";
 import type { ReadRequest, ReadResult, WriteRequest, WriteResult } from "../ports/operations.ts";
 import { KvError } from "../core/errors.ts";
 import type { ReusedNames } from "./admission/reused-names.ts";
-import type { Deadline } from "./rounds/deadline.ts";
-import type { ForwardResult } from "./rounds/forward.ts";
-import type { ForwardPlan } from "./rounds/forward-plan.ts";
-import type { WriteModules } from "./rounds/assign-timestamp.ts";
-import type { ReadModules, ReadReply } from "./rounds/quorum-read.ts";
-import type { RestoreModules } from "./rounds/restore-write.ts";
-import type { SharedQueries } from "./rounds/query-timestamp.ts";
-import type { SharedWrites, WritePlan } from "./rounds/replicate.ts";
-import type { WriteBackPlan } from "./rounds/write-back.ts";
+import type { Deadline } from "./engine/deadline.ts";
+import type { Caller } from "./engine/caller.ts";
+import type { ForwardPlan } from "./forwarding/forward-plan.ts";
+import type { RestoreModules } from "./lww/restore-write.ts";
+import type { WriteModules } from "./quorum/assign-timestamp.ts";
+import type { ReadModules } from "./quorum/quorum-read.ts";
+import type { WriteBackPlan } from "./quorum/read-repair.ts";
 import type { Target } from "./target.ts";
 import { isFinal } from "../core/layout/finalisation.ts";
 import { FEATURES } from "../core/releases/features.ts";
@@ -27,23 +25,13 @@ import type { StepModules } from "./intents/steps.ts";
  * behind this interface.
  */
 export interface Protocol {
-  /** @throws KvError `session-invalid`, `read-unavailable`, `read-timeout`, `read-unconfirmed` */
-  read(operation: ReadOperation, modules: ProtocolModules): Promise<ReadResult>;
+  /** Fails with KvError `session-invalid`, `read-unavailable`, `read-timeout` or `read-unconfirmed`. */
+  read(operation: ReadOperation, modules: ProtocolModules, caller: Caller<ReadResult>): void;
   /**
-   * Decides a read from a round that it shared with other keys. Not for reads with a session.
-   *
-   * @returns undefined if these responses do not decide it, so that it needs `read`
+   * Fails with KvError `write-unavailable` or `no-space` if provably nothing was applied, otherwise `write-unknown`;
+   * also with protocol-specific errors.
    */
-  readFrom(
-    operation: ReadOperation,
-    replies: readonly ReadReply[],
-    modules: ProtocolModules,
-  ): ReadResult | undefined;
-  /**
-   * @throws KvError `write-unavailable` or `no-space` if provably nothing was applied, otherwise `write-unknown`; also
-   * protocol-specific errors
-   */
-  write(operation: WriteOperation, modules: ProtocolModules): Promise<WriteResult>;
+  write(operation: WriteOperation, modules: ProtocolModules, caller: Caller<WriteResult>): void;
   /**
    * Reads the key from R replicas and repairs those that differ. For background use, not for clients.
    *
@@ -51,37 +39,15 @@ export interface Protocol {
    * @throws KvError as `read` does
    */
   repair(plan: WriteBackPlan, modules: ProtocolModules): Promise<KvRecord | undefined>;
-  /** Set for `siblings` and `strong`. In these modes the coordinator forwards a write to the key's sequencer. */
-  readonly forwarding?: Forwarding;
 }
-
-/**
- * `write` of a mode with a sequencer, split into its steps, so that a batch can forward many writes in one message. Not
- * for writes with a session.
- */
-export interface Forwarding {
-  /** @throws KvError if the request is invalid */
-  planOf(operation: WriteOperation, modules: ProtocolModules): ForwardPlan;
-  /** The replicas in the order in which they are asked to sequence the write. */
-  orderOf(plan: ForwardPlan, modules: ProtocolModules): readonly NodeId[];
-  /** @throws KvError protocol-specific errors */
-  resultOf(
-    operation: WriteOperation,
-    plan: ForwardPlan,
-    ended: ForwardResult,
-    modules: ProtocolModules,
-  ): WriteResult;
-}
-
-export type { ReadReply };
 
 export interface ReadOperation {
   readonly request: Omit<ReadRequest, "timeoutMs">;
   readonly target: Target;
   readonly r: number;
   readonly deadline: Deadline;
-  /** A quorum of responses that `readFrom` could not decide. The read may continue from them. */
-  readonly replies?: readonly ReadReply[];
+  /** Fail with `LargeRecord` rather than fetch one. That bounds the memory of a batch. */
+  readonly smallOnly?: boolean | undefined;
 }
 
 export interface WriteOperation {
@@ -91,13 +57,6 @@ export interface WriteOperation {
   readonly target: Target;
   readonly w: number;
   readonly deadline: Deadline;
-  /** Set if other requests start together with this one. Only `lww` needs it, because a sequencer has its own. */
-  readonly shared?: SharedPhases | undefined;
-}
-
-export interface SharedPhases {
-  readonly queries: SharedQueries;
-  readonly writes: SharedWrites;
 }
 
 export interface ProtocolModules extends ReadModules, WriteModules, StepModules, RestoreModules {
@@ -126,6 +85,8 @@ export function checkNotDelayed(
   throw new KvError("starting-or-draining", detail, { reason: "paused", outcome });
 }
 
+const PLAIN = { action: "write", condition: undefined, context: undefined } as const;
+
 /**
  * Fills in a write's defaults and its write id: the first step of `write` in every mode.
  *
@@ -134,7 +95,8 @@ export function checkNotDelayed(
 export function writePlanOf(
   { request, content, target, w, deadline }: WriteOperation,
   modules: Pick<ProtocolModules, "clock" | "clusterConfig" | "generateWriteId" | "reusedNames">,
-): WritePlan {
+  { action, condition, context }: Pick<ForwardPlan, "action" | "condition" | "context"> = PLAIN,
+): ForwardPlan {
   const { ttlSeconds, keepTtl, attempt, update } = request;
   checkNotDelayed(request, modules);
   const { properties, key, preferenceList, extra, replicas } = target;
@@ -163,5 +125,12 @@ export function writePlanOf(
     usesBucketW: request.w === undefined,
     deadline,
     mirror: target.mirror,
+    action,
+    condition,
+    context,
+    mustNotGrow: request.mustNotGrow,
+    // Without `sentAfter`, the replicas keep no write histories yet.
+    mayReforward: checksAttemptAge && properties.mode === "strong",
+    arrival: request.arrival,
   };
 }

@@ -90,8 +90,6 @@ export interface WriteRequest extends Traced {
   readonly lease?: boolean | undefined;
   /** Not for `lww` buckets. Set by the quota check: fail with `quota-exceeded` if the key would count for more bytes. */
   readonly mustNotGrow?: boolean | undefined;
-  /** Set by a batch: this sequencer has just refused the write, so the others are tried first. */
-  readonly refusedBy?: NodeId | undefined;
   /** 2 or more: an earlier attempt of this write may have reached a node. */
   readonly attempt: number;
   /** The client had not sent this attempt yet at this instant of the node's clock. undefined: it sends it just now. */

@@ -7,7 +7,7 @@ import type { RecordKey } from "../../core/record-key.ts";
 import type { ClusterModules } from "../../ports/base-modules.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Traced } from "../../ports/operations.ts";
-import { Deadline } from "../rounds/deadline.ts";
+import { Deadline } from "../engine/deadline.ts";
 import {
   type AdmissionRequest,
   type ConfigWaits,

@@ -7,7 +7,7 @@ import { traceFields } from "../../core/trace-context.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Traced } from "../../ports/operations.ts";
 import type { LogFields, Telemetry } from "../../ports/telemetry.ts";
-import type { Deadline, Phase } from "../rounds/deadline.ts";
+import type { Deadline, LoggedPhase } from "../engine/deadline.ts";
 import type { OperationLabel } from "../../core/key-operations.ts";
 
 const LINES_PER_SECOND = 10;
@@ -107,7 +107,7 @@ function fieldsOf(operation: EndedOperation): LogFields {
  * The replicas that delayed the operation. `phases`, one per round, has the same information, but with the replicas'
  * ids as field names, by which log stores cannot group.
  */
-function slowReplicasOf(phases: readonly Phase[], durationMs: number): readonly string[] {
+function slowReplicasOf(phases: readonly LoggedPhase[], durationMs: number): readonly string[] {
   const slow = new Set<string>();
   for (const { ms, replicas = {} } of phases) {
     for (const [replica, response] of Object.entries(replicas)) {

@@ -2,7 +2,13 @@ import type { Mode } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
-import type { BatchItem, BatchResult, Operations, ReadResult } from "../../ports/operations.ts";
+import type {
+  BatchItem,
+  BatchResult,
+  Operations,
+  ReadResult,
+  WriteResult,
+} from "../../ports/operations.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { checkNotAbandoned } from "../admission/abandoned-writes.ts";
@@ -10,12 +16,13 @@ import type { Admission, AdmissionModules, AdmittedKeys } from "../admission/adm
 import type { AdmissionQueue } from "../admission/admission-queue.ts";
 import { isConfigConfirmed } from "../admission/config-guard.ts";
 import { RESPONSE_BYTES_MAX, type ResponseBudget } from "../admission/response-budget.ts";
+import type { Caller } from "../engine/caller.ts";
+import type { Deadline } from "../engine/deadline.ts";
 import { measureRead, measureWrite } from "../measure.ts";
 import type { ProtocolModules } from "../protocol.ts";
-import { forwardGroup } from "./forward-group.ts";
-import type { GroupRun, Group, Indexed, Planner, ReadItem, WriteItem } from "./plan.ts";
-import { readGroup } from "./read-group.ts";
-import { writeGroup } from "./write-group.ts";
+import { PROTOCOLS } from "../protocols.ts";
+import { LargeRecord } from "../quorum/read-phases.ts";
+import { planBatch, type Group, type Indexed, type ReadItem, type RoutedItem } from "./plan.ts";
 
 /**
  * Limit on a batch's concurrent reads of values that may be large. The response's size is checked before each read, so
@@ -27,28 +34,25 @@ export interface BatchModules extends ProtocolModules, AdmissionModules {
   readonly admission: Admission;
   /** These writes bypass the write budget, because the batch has already reserved it for all of them. */
   readonly operations: Pick<Operations, "read" | "write">;
-  readonly planner: Planner;
   readonly responseBudget: Pick<ResponseBudget, "observe">;
   /** Limits the reads that all batches together run as single operations. */
   readonly singleReads: AdmissionQueue;
 }
 
-/**
- * The protocol of a group: `readGroup`, `writeGroup` for `lww` writes, or `forwardGroup` for `strong` and `siblings`
- * writes, which it forwards to each key's sequencer.
- */
-type Rounds<I extends BatchItem> = (
-  group: Group<I>,
-  run: GroupRun,
-  modules: ProtocolModules,
-) => Promise<void>;
+/** The items of an admitted group that have not ended. */
+interface RunningGroup {
+  readonly keys: AdmittedKeys;
+  left: number;
+  readonly onEnd: () => void;
+  /** The indexes of the reads that have found a large value, and continue as single operations. */
+  readonly dropped: Set<number>;
+}
 
 /**
- * Runs the items of one admitted batch concurrently. Items with the same bucket and quorum form a group (`plan.ts`),
- * which sends one message per node and phase. A group handles only the common case: a key that needs more, such as a
- * large value, leaves it and runs as a single operation with the batch's remaining time.
+ * Runs the items of one admitted batch concurrently. Each is the same operation as a single request, and the engine
+ * combines their messages. Only admission is paid once for a group of items (`plan.ts`).
  *
- * A failed item yields an error result and does not affect the others. See docs/design/013-batches.md.
+ * A failed item yields an error result and does not affect the others. See docs/design/013-engine.md.
  */
 export class Batch {
   /** In the order of the items; complete once `run` has been called for all of them and has returned. */
@@ -67,14 +71,10 @@ export class Batch {
 
   /** May be called several times, with successive slices of the batch. */
   async run(items: readonly Indexed[]): Promise<void> {
-    const { clusterConfig, planner } = this.#modules;
-    const { reads, writes, singles } = planner.plan(items, clusterConfig());
-    const groups = [
-      ...reads.map((group) => this.#runGroup(group, readGroup)),
-      ...writes.map((group) => this.#runGroup(group, writeRoundsOf(group))),
-    ];
+    const { groups, singles } = planBatch(items, this.#modules.clusterConfig());
+    const running = groups.map((group) => this.#runGroup(group));
     this.#startUngrouped(singles);
-    for (const group of groups) await group;
+    for (const group of running) await group;
     // The groups are awaited first, because a running group can still add to `#singles`.
     for (const single of this.#singles.splice(0)) await single;
   }
@@ -83,32 +83,26 @@ export class Batch {
    * Admits the group as one operation. Nothing is awaited between planning and admission, so the group's replicas are
    * those of the current configuration. Never rejects.
    */
-  async #runGroup<I extends BatchItem>(group: Group<I>, rounds: Rounds<I>): Promise<void> {
+  async #runGroup({ items, needsLease, op }: Group): Promise<void> {
     const { admission, clock, telemetry } = this.#modules;
-    const { first, needsLease, op } = group;
+    const [{ item: request, target }] = items;
     // A group cannot wait before it starts, but single operations can.
-    const wanted = { op, bucket: first.item.bucket, needsLease };
+    const wanted = { op, bucket: request.bucket, needsLease };
     if (!isConfigConfirmed(wanted, this.#deadline, this.#modules))
-      return this.#startUngrouped(group.keys);
-    const { mode } = first.target.properties;
-    const keys: AdmittedKeys = { count: group.keys.length, errors: [] };
-    // The indexes of the keys that have left the group to run as single operations.
+      return this.#startUngrouped(items);
+    const { mode } = target.properties;
+    const keys: AdmittedKeys = { count: items.length, errors: [] };
     const dropped = new Set<number>();
-    const settle: GroupRun["settle"] = ({ at }, result) => {
-      this.results[at] = result;
-      if (result.kind === "failed") keys.errors.push(result.error);
-    };
-    const runAsSingle: GroupRun["runAsSingle"] = (key, size) => {
-      dropped.add(key.at);
-      // This decrements `keys.count`, which is therefore the number of keys still in the group.
-      admission.releaseKey(keys);
-      this.#startSingle(key, size);
-    };
+    const runItems = (deadline: Deadline): Promise<void> =>
+      new Promise((onEnd) => {
+        const group = { keys, left: items.length, onEnd, dropped };
+        deadline.batch = this;
+        for (const item of items) this.#startItem(item, deadline, group);
+      });
     const begun = clock.now();
     const timeoutMs = Math.max(1, this.#deadline - begun);
     // The outcome to report if admission refuses the group.
     const refused = "not-applied";
-    const request = first.item;
     let failure: KvError | undefined;
     try {
       if (request.kind === "write") checkNotAbandoned({ arrival: request.arrival });
@@ -123,17 +117,53 @@ export class Batch {
         refused,
         needsLease,
       } as const;
-      await admission.run(facts, async (deadline) => {
-        await rounds(group, { deadline, settle, runAsSingle }, this.#modules);
-      });
+      await admission.run(facts, runItems);
     } catch (error) {
       failure = asKvError(error, request, telemetry);
     }
     telemetry.metrics.batchItems.with("grouped").add(keys.count);
     telemetry.metrics.batchItems.with("dropped").add(dropped.size);
-    for (const key of group.keys) {
-      if (!dropped.has(key.at)) this.#finishGrouped(key, mode, failure);
+    for (const item of items) if (!dropped.has(item.at)) this.#finishGrouped(item, mode, failure);
+  }
+
+  #startItem(routed: RoutedItem, deadline: Deadline, group: RunningGroup): void {
+    const { at, item, quorum, target } = routed;
+    const protocol = PROTOCOLS[target.properties.mode];
+    const caller: Caller<ReadResult | WriteResult> = {
+      resolve: (result) => {
+        // Only the result of a read has this field, in every mode.
+        this.results[at] =
+          "siblings" in result ? { kind: "read", result } : { kind: "write", result };
+        if (--group.left === 0) group.onEnd();
+      },
+      reject: (error) => this.#failItem(routed, error, group),
+    };
+    try {
+      if (item.kind === "read") {
+        const read = { request: item, target, r: quorum, deadline, smallOnly: true };
+        protocol.read(read, this.#modules, caller);
+      } else {
+        const write = { request: item, content: item.content, target, w: quorum, deadline };
+        protocol.write(write, this.#modules, caller);
+      }
+    } catch (error) {
+      caller.reject(error);
     }
+  }
+
+  #failItem({ at, item }: Indexed, cause: unknown, group: RunningGroup): void {
+    const { admission, telemetry } = this.#modules;
+    if (cause instanceof LargeRecord) {
+      group.dropped.add(at);
+      // This decrements `keys.count`, which is therefore the number of keys still in the group.
+      admission.releaseKey(group.keys);
+      this.#singles.push(this.#runSingle({ at, item }));
+    } else {
+      const error = withOutcome(item, asKvError(cause, item, telemetry));
+      this.results[at] = { kind: "failed", error };
+      group.keys.errors.push(error);
+    }
+    if (--group.left === 0) group.onEnd();
   }
 
   /**
@@ -145,12 +175,9 @@ export class Batch {
     const { metrics } = this.#modules.telemetry;
     if (item.kind === "write") measureWrite(item.attempt, item.content, metrics);
     const result = this.results[at];
-    if (result?.kind === "failed") {
-      if (result.error.code === "internal") reportBug(result.error, item, this.#modules.telemetry);
-    } else if (groupFailure !== undefined) {
-      // An earlier attempt of a retry may have been applied, so `inDoubt` changes its outcome to `unknown`.
-      const isRetry = item.kind === "write" && item.attempt > 1;
-      this.results[at] = { kind: "failed", error: isRetry ? inDoubt(groupFailure) : groupFailure };
+    if (result?.kind === "failed") return;
+    if (groupFailure !== undefined) {
+      this.results[at] = { kind: "failed", error: withOutcome(item, groupFailure) };
     } else if (result?.kind === "read") {
       measureRead(mode, result.result, metrics);
       this.#countResponse(result.result);
@@ -159,22 +186,17 @@ export class Batch {
 
   #startUngrouped(items: readonly Indexed[]): void {
     this.#modules.telemetry.metrics.batchItems.with("single").add(items.length);
-    for (const item of items) this.#startSingle(item);
+    for (const item of items) this.#singles.push(this.#runSingle(item));
   }
 
-  /** @param size `small`, which only `readGroup` passes, lets a read bypass {@link LARGE_READS_MAX} */
-  #startSingle(indexed: Indexed, size: "small" | "unknown" = "unknown"): void {
-    this.#singles.push(this.#runSingle(indexed, size));
-  }
-
-  async #runSingle({ at, item }: Indexed, size: "small" | "unknown"): Promise<void> {
+  async #runSingle({ at, item }: Indexed): Promise<void> {
     const { operations, telemetry } = this.#modules;
     try {
       if (item.kind === "write") {
         const result = await operations.write({ timeoutMs: this.#leftMs, ...item });
         this.results[at] = { kind: "write", result };
       } else {
-        const result = await (size === "small" ? this.#read(item) : this.#readLarge(item));
+        const result = await this.#readLarge(item);
         this.results[at] = { kind: "read", result };
       }
     } catch (error) {
@@ -227,8 +249,9 @@ export class Batch {
   }
 }
 
-function writeRoundsOf({ first }: Group<WriteItem>): Rounds<WriteItem> {
-  return first.target.properties.mode === "lww" ? writeGroup : forwardGroup;
+/** An earlier attempt of a retry may have been applied, so `inDoubt` changes its outcome to `unknown`. */
+function withOutcome(item: BatchItem, error: KvError): KvError {
+  return item.kind === "write" && item.attempt > 1 ? inDoubt(error) : error;
 }
 
 /** Total bytes of the values in a read result. */

@@ -5,7 +5,6 @@ import { ResponseBudget } from "../admission/response-budget.ts";
 import { AdmissionQueue } from "../admission/admission-queue.ts";
 import type { WriteBudget } from "../admission/write-budget.ts";
 import { Batch, type BatchModules } from "./batch.ts";
-import { Planner } from "./plan.ts";
 
 /** The share of `operationsMax` that the items of batches may use. The rest is left for single requests. */
 const OPERATIONS_SHARE = 0.5;
@@ -19,7 +18,7 @@ interface BatchesOptions {
   readonly requestTimeoutMaxMs: number;
 }
 
-interface BatchesModules extends Omit<BatchModules, "planner" | "responseBudget" | "singleReads"> {
+interface BatchesModules extends Omit<BatchModules, "responseBudget" | "singleReads"> {
   readonly writeBudget: WriteBudget;
 }
 
@@ -40,7 +39,6 @@ export class Batches {
     const reads = { ...options, bound: "batchAnswersBytesMax", what: "reads of batches" };
     this.#modules = {
       ...modules,
-      planner: new Planner(),
       responseBudget: new ResponseBudget(options, modules),
       singleReads: new AdmissionQueue(reads, new ByteBudget(SINGLE_READS_MAX), modules),
     };

@@ -4,7 +4,7 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { LogResponse, LogPosition, LogRequest } from "../../core/messages/changes.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
-import { Deadline } from "../rounds/deadline.ts";
+import { Deadline } from "../engine/deadline.ts";
 import { queryMembers } from "./query-members.ts";
 import type { WaitingSubscribers } from "./waiting-subscribers.ts";
 

@@ -10,7 +10,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Change } from "../../ports/operations.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
-import type { Deadline } from "../rounds/deadline.ts";
+import type { Deadline } from "../engine/deadline.ts";
 import { propertiesOf } from "../target.ts";
 import type { ReadAndRepair } from "./resolve-changes.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";

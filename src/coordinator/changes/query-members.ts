@@ -4,7 +4,7 @@ import type { NodeId } from "../../core/ids.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { Replicas } from "../../ports/replicas.ts";
-import type { Deadline } from "../rounds/deadline.ts";
+import type { Deadline } from "../engine/deadline.ts";
 
 // Scatter and gather for the change feed. A key's quorum round can stop at R responses, but the feed wants one from
 // every member, to advance each member's log position. So it waits for all, and skips slow members only after a delay.
@@ -90,14 +90,13 @@ export function queryMembers<T>(
       isEnded = true;
       timer.cancel();
       for (const retry of retries.values()) retry.cancel();
-      // Removes `end` as the deadline's action.
-      deadline.onPass(undefined);
+      unsubscribe();
       resolve(responses);
     };
     const endIfEnough = (): void => {
       if (pending.size === 0 || (maySkipStragglers && isEnough(responses))) end();
     };
-    deadline.onPass(end);
+    const unsubscribe = deadline.subscribe(end);
     if (deadline.passed || nodes.length === 0) return end();
     const send = (node: NodeId): void => {
       sendTo(replicas.of(node), node, (response) => {

@@ -8,7 +8,7 @@ import {
   type KeyText,
 } from "../../core/version/strong/intent.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import type { Deadline } from "../rounds/deadline.ts";
+import type { Deadline } from "../engine/deadline.ts";
 import { leaveToRecovery, resolveIntent } from "./resolve.ts";
 import type { StepModules } from "./steps.ts";
 import { blockersOf, type LockState } from "../../core/version/strong/intent-list.ts";

@@ -13,10 +13,10 @@ import { writeIdentity } from "../../core/version/write-identity.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { type LeaseModules, checkLease } from "../admission/config-guard.ts";
-import { Deadline } from "../rounds/deadline.ts";
-import { forward, KeyLockedError } from "../rounds/forward.ts";
-import type { ForwardModules, ForwardPlan } from "../rounds/forward-plan.ts";
-import { proposingOrder } from "../rounds/round.ts";
+import { Deadline } from "../engine/deadline.ts";
+import { forward, KeyLockedError } from "../forwarding/forward.ts";
+import type { ForwardModules, ForwardPlan } from "../forwarding/forward-plan.ts";
+import { proposingOrder } from "../engine/replica-order.ts";
 
 /** The timeout of a step's first try. By then the failure detector suspects a frozen proposer, so retries avoid it. */
 const FIRST_TRY_MS = 1_000;

@@ -15,8 +15,22 @@ import type { ReplicaGroup } from "../../core/listing/replica-groups.ts";
 import type { ListResponse, ListRequest } from "../../core/messages/list.ts";
 import { ListQuorum } from "../../core/quorum/list-quorum.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { Deadline } from "../rounds/deadline.ts";
-import { queryOrder, Round, type RoundEnd, type RoundModules } from "../rounds/round.ts";
+import { Deadline } from "../engine/deadline.ts";
+import type { RoundModules } from "../engine/engine.ts";
+import type { Hedging } from "../engine/hedging.ts";
+import type { Phase } from "../engine/phase.ts";
+import { Round, type RoundEnd } from "../engine/round.ts";
+
+const LIST: Phase<ListRequest, ListResponse> = {
+  name: "list",
+  send: ({ replica, deadline, span }, request, onResponse) =>
+    replica.list(request, deadline, onResponse, span),
+};
+
+export interface GroupModules extends RoundModules {
+  /** Listings take longer than reads, so they have their own delay and budget. */
+  readonly hedging: Hedging;
+}
 
 export interface GroupPlan {
   readonly range: KeyRange;
@@ -66,7 +80,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   }
 
   /** Fetches the next keys. @throws KvError `read-unavailable`, `read-timeout` */
-  async fetch(entriesMax: number, modules: RoundModules): Promise<void> {
+  async fetch(entriesMax: number, modules: GroupModules): Promise<void> {
     const { range } = this.#plan;
     const listing =
       (await this.#requestLiveKeys(entriesMax, modules)) ??
@@ -94,7 +108,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
    */
   async #requestLiveKeys(
     entriesMax: number,
-    modules: RoundModules,
+    modules: GroupModules,
   ): Promise<GroupListing | undefined> {
     const { aliveAt, withValues } = this.#plan;
     const connected = this.#replicas.filter((node) => modules.replicas.isConnected(node));
@@ -120,7 +134,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   }
 
   /** The fallback: requests all records, including tombstones, which needs no second round. */
-  async #requestAll(entriesMax: number, modules: RoundModules): Promise<GroupListing> {
+  async #requestAll(entriesMax: number, modules: GroupModules): Promise<GroupListing> {
     const queried = await this.#query(this.#replicas, { entriesMax }, modules);
     if (queried.end !== "met") throw this.#failure(queried);
     return listingOf(queried.quorum, mergePages(queried.quorum.pages, orderOf(this.#plan.range)));
@@ -129,12 +143,11 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   async #query(
     replicas: readonly NodeId[],
     queried: Pick<ListRequest, "entriesMax" | "aliveAt" | "keys" | "withValues">,
-    modules: RoundModules,
+    modules: GroupModules,
   ): Promise<RoundResult> {
     const { partitions } = this;
-    const order = queryOrder(modules.replicas, replicas);
     const needed = readsNeeded(this.#plan);
-    const quorum = new ListQuorum({ replicas: order, needed });
+    const quorum = new ListQuorum({ replicas, needed });
     const range = { ...this.#plan.range, after: this.through };
     const { sizes, warmsCache } = this.#plan;
     const { entriesMax, aliveAt, keys, withValues } = queried;
@@ -152,22 +165,21 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
       withWork: true,
       warmsCache,
     };
-    // The groups run their rounds concurrently, and a deadline can notify only one round, so each gets its own.
+    // A page has many rounds. With their own deadlines, they stay out of its line in the log.
     const leftMs = this.#plan.deadline.at - modules.clock.now();
     const deadline = new Deadline(modules.clock, leftMs, leftMs, this.#plan.deadline.span);
     try {
-      const round = new Round<ListResponse>(
-        {
-          name: "list",
-          replicas: order,
-          first: needed,
-          quorum,
-          deadline,
-          send: (replica, onResponse, span) => replica.list(request, deadline.at, onResponse, span),
-        },
-        modules,
-      );
-      const end = await round.run();
+      const round = new Round({
+        phase: LIST,
+        item: request,
+        sharedKey: undefined,
+        replicas,
+        first: needed,
+        quorum,
+        deadline,
+        hedging: modules.hedging,
+      });
+      const end = await modules.engine.run(round);
       for (const { entries, scanned = entries.length } of quorum.pages) {
         sizes?.add(entries);
         this.work += (partitions.length + scanned) / quorum.pages.length;

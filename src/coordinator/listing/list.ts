@@ -14,9 +14,8 @@ import { merge } from "../../core/version/merge.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { isLive, viewOf, type RecordView } from "../../core/version/view.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
-import { Hedging } from "../rounds/hedging.ts";
-import { ListGroup, type GroupPlan } from "./list-group.ts";
-import type { RoundModules } from "../rounds/round.ts";
+import { Hedging } from "../engine/hedging.ts";
+import { ListGroup, type GroupModules, type GroupPlan } from "./list-group.ts";
 
 /**
  * How long to wait before querying a further replica. It is longer than for reads, because a replica reads from each of
@@ -47,7 +46,7 @@ interface ListPlan extends Omit<GroupPlan, "aliveAt" | "extra" | "r" | "warmsCac
   readonly mirror: Mirror | undefined;
 }
 
-export interface ListModules extends RoundModules {
+export interface ListModules extends GroupModules {
   readonly timestamps: Timestamps;
 }
 

@@ -17,7 +17,7 @@ import type { Instant } from "../../ports/clock.ts";
 import type { ListRequest, ListResult, QuorumFacts, ReadResult } from "../../ports/operations.ts";
 import type { Admission } from "../admission/admission.ts";
 import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
-import type { Deadline } from "../rounds/deadline.ts";
+import type { Deadline } from "../engine/deadline.ts";
 import { dependsOnConfig, type ReplicaSet } from "../../core/layout/replica-set.ts";
 import { bucketFor, quorumOf } from "../target.ts";
 import { list, listHedging, type ListModules } from "./list.ts";
@@ -27,7 +27,7 @@ const LISTS_MAX = 16;
 /** The same for range reads: listings that are confined to one partition, and so cost much less. */
 const RANGE_READS_MAX = 256;
 
-interface ListingsModules extends ListModules {
+interface ListingsModules extends Omit<ListModules, "hedging"> {
   readonly admission: Admission;
   readonly cursors: CursorTokens;
   readonly clusterConfig: () => ClusterConfig;

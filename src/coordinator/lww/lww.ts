@@ -1,12 +1,12 @@
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Protocol } from "../protocol.ts";
-import { read, type ReadModules } from "../rounds/quorum-read.ts";
-import type { WriteBackPlan } from "../rounds/write-back.ts";
-import { readForClient, readFrom } from "../sessions/client-read.ts";
+import { read, type ReadModules } from "../quorum/quorum-read.ts";
+import type { WriteBackPlan } from "../quorum/read-repair.ts";
+import { readForClient } from "../sessions/client-read.ts";
 import { write } from "./write.ts";
 
 /** Last write wins: the version with the highest timestamp is kept. Any node can assign timestamps. */
-export const LWW: Protocol = { read: readForClient, readFrom, write, repair };
+export const LWW: Protocol = { read: readForClient, write, repair };
 
 /** Repairs by reading with blocking read repair. */
 async function repair(plan: WriteBackPlan, modules: ReadModules): Promise<KvRecord | undefined> {

@@ -23,7 +23,7 @@ import {
   type ChangesModules,
 } from "../changes/plan.ts";
 import { logEndCursor, snapshotCursor, snapshotPage } from "../changes/snapshot.ts";
-import { Deadline } from "../rounds/deadline.ts";
+import { Deadline } from "../engine/deadline.ts";
 import { partitionSnapshotPage, type ScanMember } from "./partition-snapshot.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { PAGE_BYTES_MAX, readRecords, sizeOf } from "./read-records.ts";

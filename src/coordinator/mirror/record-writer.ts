@@ -19,11 +19,11 @@ import type { KvRecord } from "../../core/version/record.ts";
 import { writeIdentity } from "../../core/version/write-identity.ts";
 import type { Instant } from "../../ports/clock.ts";
 import { type GuardModules, runGuarded } from "../admission/config-guard.ts";
-import { replicateGroup, type PlannedRecord } from "../batching/replicate-group.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
-import { Deadline } from "../rounds/deadline.ts";
-import { read } from "../rounds/quorum-read.ts";
-import type { RoundModules } from "../rounds/round.ts";
+import { Deadline } from "../engine/deadline.ts";
+import { read } from "../quorum/quorum-read.ts";
+import { replicate } from "../quorum/replicate.ts";
+import type { RoundModules } from "../engine/engine.ts";
 import { propertiesOf } from "../target.ts";
 
 /** Groups in flight: enough to overlap the replicas' fsyncs, and few enough not to delay client writes. */
@@ -166,33 +166,16 @@ export class RecordWriter {
   async #merge(received: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
     const inbound = this.#currentFence(write);
     const group = await this.#filter(received, write, inbound);
-    // The filter may have read replicas, so check that its fence still holds. Nothing is awaited from here until the
-    // records are sent. A repeat is rare, because the fence rises once in minutes.
+    // The filter may have read replicas, so check that its fence still holds. The deadline starts with that check, and
+    // no replica takes a record after it. A repeat is rare, because the fence rises once in minutes.
     if (inbound.fence !== this.#currentFence(write).fence) return this.#merge(received, write);
     const deadline = new Deadline(this.#modules.clock, this.#timeoutMs);
-    const { layout } = this.#modules.clusterConfig();
-    const properties = propertiesOf(this.#modules.clusterConfig(), write.bucket);
-    // Records with the same replicas and quorum are written together.
-    const byReplicaSet = new Map<string, { plan: SequencerPlan; writes: PlannedRecord[] }>();
-    for (const { key, record } of group) {
-      const { list, n, w } = layout.replicaSet(partitionOfRecordKey(key), properties);
-      const id = `${n} ${w} ${list.join()}`;
-      const subgroup = byReplicaSet.get(id) ?? {
-        plan: this.#plan(key, write, deadline),
-        writes: [],
-      };
-      byReplicaSet.set(id, subgroup);
-      subgroup.writes.push({ key, record, plan: subgroup.plan });
-    }
-    const quorums = [...byReplicaSet.values()].map(({ plan, writes }) => ({
-      writes,
-      replicas: plan.preferenceList,
-    }));
-    const errors: KvError[] = [];
-    await replicateGroup(quorums, this.#modules, (_, acked) => {
-      if (acked instanceof KvError) errors.push(acked);
-    }).finally(() => deadline.cancel());
-    if (errors[0] !== undefined) throw errors[0];
+    deadline.batch = group;
+    const store = async ({ key, record }: KeyedRecord): Promise<void> => {
+      const replicated = { record, timestamp: record.timestamp, purpose: "client" } as const;
+      await replicate(this.#plan(key, write, deadline), replicated, this.#modules);
+    };
+    await allFinished(group.map(store)).finally(() => deadline.cancel());
   }
 
   /** Removes the versions that this site has superseded, and holds back records with an unproven late write. */

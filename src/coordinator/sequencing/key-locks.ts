@@ -1,4 +1,5 @@
 import { assert } from "../../core/assert.ts";
+import { TurnoverMap } from "../../core/limits/turnover-map.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 
 /**
@@ -27,7 +28,7 @@ interface Lock {
 /** Per-key FIFO locks. The caller must limit the waiters. */
 export class KeyLocks {
   readonly #clock: Clock;
-  readonly #locks = new Map<string, Lock>();
+  readonly #locks = new TurnoverMap<string, Lock>();
 
   constructor(clock: Clock) {
     this.#clock = clock;

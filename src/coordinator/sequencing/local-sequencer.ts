@@ -14,8 +14,10 @@ import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Sequencer, Sequencers } from "../../ports/sequencer.ts";
 import type { Span } from "../../ports/tracing.ts";
 import type { GuardModules } from "../admission/config-guard.ts";
+import type { Cohort } from "../admission/running-operations.ts";
 import { OperationLog, type OperationLogOptions } from "../admission/operation-log.ts";
-import { Deadline } from "../rounds/deadline.ts";
+import { after, finishWith, promised, type Caller } from "../engine/caller.ts";
+import { Deadline } from "../engine/deadline.ts";
 import {
   SiblingsSequencer,
   type SiblingsSequencerModules,
@@ -62,6 +64,15 @@ interface LocalSequencerModules
   readonly hasSpaceFor: (write: WriteClass) => boolean;
   /** The sequencers of all members, given this node's own. */
   readonly sequencersWith: (local: Sequencer) => Sequencers;
+}
+
+/** An admitted request. */
+interface Served {
+  readonly request: SequencerRequest;
+  readonly deadline: Deadline;
+  readonly onResponse: OnResponse<SequencerResponse>;
+  /** undefined once the request has ended. */
+  cohort: Cohort | undefined;
 }
 
 /**
@@ -152,7 +163,7 @@ export class LocalSequencer implements Sequencer {
     deadline: Instant,
     onResponse: OnResponse<SequencerResponse>,
     span?: Span,
-    origin: "single" | "batch" = "single",
+    batch?: object,
   ): void {
     const { clock, telemetry } = this.#modules;
     if (this.#isStopping) return onResponse({ kind: "refused", reason: "stopping" });
@@ -167,47 +178,59 @@ export class LocalSequencer implements Sequencer {
     const now = clock.now();
     if (deadline <= now) return onResponse({ kind: "refused", reason: "expired" });
     const own = new Deadline(clock, deadline - now, deadline - now, span);
-    if (origin === "single" && request.step === undefined) own.isolatedIn = tenant;
-    void this.#serve(request, own, onResponse);
+    own.batch = batch;
+    this.#serve(request, own, onResponse);
   }
 
-  /** Runs an admitted request. Never rejects. */
-  async #serve(
+  /** Runs an admitted request. It responds only after this call has returned. */
+  #serve(
     request: SequencerRequest,
     deadline: Deadline,
     onResponse: OnResponse<SequencerResponse>,
-  ): Promise<void> {
-    const { clock, clusterConfig, running } = this.#modules;
-    const bucket = bucketOfRecordKey(request.key);
-    this.#inflight.add(bucket, 1);
-    const cohort = running.begin();
+  ): void {
+    this.#inflight.add(bucketOfRecordKey(request.key), 1);
+    const served = { request, deadline, onResponse, cohort: this.#modules.running.begin() };
     deadline.halve();
-    let value: SequencerResponse;
+    const reject = (error: unknown): void =>
+      this.#end(served, { kind: "failed", error: this.#asKvError(error, deadline) });
     try {
       const paused = this.pause.hold(request, deadline);
       if (paused !== undefined) {
-        await paused;
         // `hold` waits only briefly, so the pause may go on. `locked` makes the coordinator forward the write again.
-        value = { kind: "locked" };
+        after(paused, () => this.#end(served, { kind: "locked" }), { reject });
       } else if (request.step === undefined) {
-        value = await this.#run(request, deadline);
-        // A transaction holds the key. Queue behind it, and run again when it releases the key.
-        if (value.kind === "locked")
-          value = await this.#intents.wait(
-            request,
-            deadline,
-            () => this.#run(request, deadline),
-            value,
-          );
-        else this.#intents.noteServed(request, value);
+        this.#run(request, deadline, { resolve: (it) => this.#onRun(served, it, reject), reject });
       } else {
-        value = await this.#intents.runStep(request, deadline, () => this.#run(request, deadline));
+        const running = this.#intents.runStep(request, deadline, () => this.#runAsync(served));
+        after(running, (value) => this.#end(served, value), { reject });
       }
     } catch (error) {
-      value = { kind: "failed", error: this.#asKvError(error, deadline) };
-      // Callers expect a response to an admitted request only after their call has returned.
-      await Promise.resolve();
+      void Promise.resolve().then(() => reject(error));
     }
+  }
+
+  #onRun(served: Served, value: SequencerResponse, reject: (error: unknown) => void): void {
+    const { request, deadline } = served;
+    if (value.kind !== "locked") {
+      this.#intents.noteServed(request, value);
+      return this.#end(served, value);
+    }
+    // A transaction holds the key. Queue behind it, and run again when it releases the key.
+    const waiting = this.#intents.wait(request, deadline, () => this.#runAsync(served), value);
+    after(waiting, (last) => this.#end(served, last), { reject });
+  }
+
+  #runAsync({ request, deadline }: Served): Promise<SequencerResponse> {
+    return promised((caller) => this.#run(request, deadline, caller));
+  }
+
+  #end(served: Served, value: SequencerResponse): void {
+    const { request, deadline, onResponse, cohort } = served;
+    // A bug in `onResponse` comes back here as a failure.
+    if (cohort === undefined) return;
+    served.cohort = undefined;
+    const { clock, clusterConfig, running } = this.#modules;
+    const bucket = bucketOfRecordKey(request.key);
     deadline.cancel();
     running.end(cohort);
     this.#inflight.add(bucket, -1);
@@ -242,7 +265,7 @@ export class LocalSequencer implements Sequencer {
     span?: Span,
   ): void {
     const sequence: Sequencer["sequence"] = (request, until, onKey, keySpan) =>
-      this.sequence(request, until, onKey, keySpan, "batch");
+      this.sequence(request, until, onKey, keySpan, requests);
     sequenceEach({ sequence }, { requests, deadline, span }, this.#modules.clock, onResponse);
   }
 
@@ -259,19 +282,20 @@ export class LocalSequencer implements Sequencer {
     if (this.#isStopping) throw notSequenced(plan, "is stopping");
     const unlock = await this.#lock(plan);
     const batch = mirroredRegister(register, inboundFence, this.#modules.windowLimits);
-    const [response] = await this.#proposer.propose(plan, batch).finally(unlock);
+    const [response] = await promised<readonly SequencerResponse[]>((caller) =>
+      this.#proposer.propose(plan, batch, caller),
+    ).finally(unlock);
     if (response?.kind === "failed") throw response.error;
   }
 
-  /** @throws KvError, also synchronously */
-  #run(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
+  #run(request: SequencerRequest, deadline: Deadline, caller: Caller<SequencerResponse>): void {
     this.#modules.checkClock();
     const configWait = this.#modules.caughtUp("not-applied", deadline.at);
-    if (configWait === undefined) return this.#start(request, deadline);
-    return configWait.then(() => this.#start(request, deadline));
+    if (configWait === undefined) this.#start(request, deadline, caller);
+    else after(configWait, () => this.#start(request, deadline, caller), caller);
   }
 
-  #start(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
+  #start(request: SequencerRequest, deadline: Deadline, caller: Caller<SequencerResponse>): void {
     const modules = this.#modules;
     // Starts early any disk write that assigning a timestamp may have to wait for.
     modules.timestamps.prepare();
@@ -292,15 +316,18 @@ export class LocalSequencer implements Sequencer {
     const leaseWait = dependsOnConfig(plan.w, replicas)
       ? modules.awaitLease("not-applied", deadline.at)
       : undefined;
-    if (leaseWait !== undefined) return leaseWait.then(() => this.#run(request, deadline));
+    if (leaseWait !== undefined)
+      return after(leaseWait, () => this.#run(request, deadline, caller), caller);
     this.#checkMaySequence(plan);
-    if (properties.mode === "strong") return this.#strong.sequence(plan);
+    if (properties.mode === "strong") return this.#strong.sequence(plan, caller);
     // Steps belong to transactions, which only `strong` buckets have.
     if (plan.step !== undefined) throw notSequenced(plan, "has the bucket in another mode");
     const acquired = this.#lock(plan);
-    return acquired instanceof Promise
-      ? acquired.then((unlock) => this.#siblings.sequence(plan, unlock))
-      : this.#siblings.sequence(plan, acquired);
+    const written =
+      acquired instanceof Promise
+        ? acquired.then((unlock) => this.#siblings.sequence(plan, unlock))
+        : this.#siblings.sequence(plan, acquired);
+    finishWith(written, caller);
   }
 
   /** @throws KvError if this node must not run the operation */

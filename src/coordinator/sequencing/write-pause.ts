@@ -5,7 +5,7 @@ import type { SequencerRequest } from "../../core/messages/sequencer.ts";
 import { bucketOfRecordKey } from "../../core/record-key.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { PauseScope } from "../../ports/node-view.ts";
-import type { Deadline } from "../rounds/deadline.ts";
+import type { Deadline } from "../engine/deadline.ts";
 
 /** Half of the default request timeout, so that a write that is held back does not time out. */
 const PAUSE_MS_MAX = 1_000;

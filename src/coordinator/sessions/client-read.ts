@@ -1,11 +1,10 @@
-import { withExtra, withoutExtra } from "../../core/buckets/quorum-sizes.ts";
-import { ReadQuorum } from "../../core/quorum/read-quorum.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { viewOf, type RecordView } from "../../core/version/view.ts";
 import type { ReadResult } from "../../ports/operations.ts";
-import type { ProtocolModules, ReadOperation, ReadReply } from "../protocol.ts";
-import { read, type Read } from "../rounds/quorum-read.ts";
+import { Converting, finishWith, type Caller } from "../engine/caller.ts";
+import type { ProtocolModules, ReadOperation } from "../protocol.ts";
+import { startRead, type Read } from "../quorum/quorum-read.ts";
 import type { Target } from "../target.ts";
 import { KeySession } from "./key-session.ts";
 
@@ -20,43 +19,22 @@ type ContextOf = (
 /**
  * A client's read of an `lww` or `siblings` key: a quorum read that returns nothing older than its session has seen.
  */
-export async function readForClient(
-  { request, target, r, deadline, replies }: ReadOperation,
+export function readForClient(
+  { request, target, r, deadline, smallOnly }: ReadOperation,
   modules: ProtocolModules,
+  caller: Caller<ReadResult>,
   contextOf?: ContextOf,
-): Promise<ReadResult> {
+): void {
   const session = KeySession.of(request, target, modules);
   const { key, preferenceList, extra, replicas } = target;
   const { w } = replicas;
   const readRepair = request.readRepair ?? target.properties.readRepair;
-  const plan = { key, preferenceList, extra, r, w, readRepair, deadline, replies };
-  const found = await (session === undefined ? read(plan, modules) : session.read(plan, modules));
-  return resultOf(found, { target, session, contextOf }, modules);
-}
-
-/**
- * The result of a read, from the responses to a round that it shared with other keys.
- *
- * @returns undefined if too few replicas responded or they disagree, so that the key needs a read of its own
- */
-export function readFrom(
-  { target, r }: ReadOperation,
-  replies: readonly ReadReply[],
-  modules: ProtocolModules,
-  contextOf?: ContextOf,
-): ReadResult | undefined {
-  const { key, preferenceList: replicas } = target;
-  const quorum = new ReadQuorum(
-    key,
-    { replicas, needed: withExtra(r, target) },
-    modules.clusterWatermark(key, target.properties.mode),
+  const plan = { key, preferenceList, extra, r, w, readRepair, deadline, smallOnly };
+  const onRead = new Converting(caller, (found: Read) =>
+    resultOf(found, { target, session, contextOf }, modules),
   );
-  for (const { node, response } of replies) quorum.add(node, response);
-  const action = quorum.verdict() === "met" ? quorum.finalAction() : undefined;
-  if (action?.kind !== "respond") return undefined;
-  const acked = withoutExtra(quorum.acked, target);
-  const found = { record: action.record, needed: r, acked, holders: acked, clock: quorum.clock };
-  return resultOf(found, { target, session: undefined, contextOf }, modules);
+  if (session === undefined) startRead(plan, modules, onRead);
+  else finishWith(session.read(plan, modules), onRead);
 }
 
 function resultOf(

@@ -4,7 +4,7 @@ import type { SessionTokens } from "../../core/session/session-tokens.ts";
 import { fingerprintOf, type Fingerprint, type Session } from "../../core/session/session.ts";
 import type { VersionIdentity } from "../../core/version/version.ts";
 import type { RecordView } from "../../core/version/view.ts";
-import { read, type Read, type ReadModules, type ReadPlan } from "../rounds/quorum-read.ts";
+import { read, type Read, type ReadModules, type ReadPlan } from "../quorum/quorum-read.ts";
 import type { Target } from "../target.ts";
 
 /**

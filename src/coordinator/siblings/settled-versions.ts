@@ -4,14 +4,14 @@ import {
   NOTHING_SEEN,
   uncoveredBy,
   type CausalContext,
-} from "../../core/causal/causal-context.ts";
+} from "../../core/causal/vector-clock.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, TIMESTAMPS_PER_MS, type HlcTimestamp } from "../../core/hlc.ts";
 import type { QueryQuorum } from "../../core/quorum/query-quorum.ts";
 import type { SiblingsRecord } from "../../core/version/siblings/siblings-record.ts";
 import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
-import type { WriteModules } from "../rounds/assign-timestamp.ts";
-import { read as quorumRead } from "../rounds/quorum-read.ts";
+import type { WriteModules } from "../quorum/assign-timestamp.ts";
+import { read as quorumRead } from "../quorum/quorum-read.ts";
 
 /** A key counts as busy if its writes are less than a second apart. */
 const BUSY_GAP = 1_000 * TIMESTAMPS_PER_MS;

@@ -1,6 +1,6 @@
 import { reasonText, type ReplicaResponse, type Refusal } from "../../core/response.ts";
 import { assert } from "../../core/assert.ts";
-import { NOTHING_SEEN, type CausalContext } from "../../core/causal/causal-context.ts";
+import { NOTHING_SEEN, type CausalContext } from "../../core/causal/vector-clock.ts";
 import { bucketWatermark, prunableUpTo } from "../../core/mirror/mirror.ts";
 import { timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
 import type { ActorId } from "../../core/ids.ts";
@@ -21,18 +21,18 @@ import {
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
 import { sleep } from "../../ports/clock.ts";
 import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
-import type { Forwarded } from "../rounds/forward.ts";
-import { confirmKnown } from "../rounds/known-write.ts";
-import { raiseBarrier, mayBeRetry } from "../rounds/attempt-barrier.ts";
-import { announcedAttempt, queryTimestamp, SharedQueries } from "../rounds/query-timestamp.ts";
+import type { Forwarded } from "../forwarding/forward.ts";
+import { confirmKnown } from "../retries/known-write.ts";
+import { raiseBarrier, mayBeRetry } from "../retries/attempt-barrier.ts";
+import { announcedAttempt } from "../retries/announce-attempt.ts";
+import { queryTimestamp } from "../quorum/query-timestamp.ts";
 import {
   awaitPersisted,
   assignTimestamp,
   versionOf,
   type WriteModules,
-} from "../rounds/assign-timestamp.ts";
-import { checkConnected, replicate, sharedWrites, type SharedWrites } from "../rounds/replicate.ts";
-import { queryOrder } from "../rounds/round.ts";
+} from "../quorum/assign-timestamp.ts";
+import { checkConnected, replicate, SEQUENCER_WRITES } from "../quorum/replicate.ts";
 import { ActorTrust } from "./actor-trust.ts";
 import { contextAbove, settle, SettledVersions } from "./settled-versions.ts";
 import type { Backlog } from "../../core/limits/batch-limits.ts";
@@ -81,15 +81,10 @@ export class SiblingsSequencer {
   readonly #modules: SiblingsSequencerModules;
   readonly #trust: ActorTrust;
   readonly #settled = new SettledVersions();
-  /** These two batch the timestamp queries and the replica writes of concurrent client writes. */
-  readonly #queries: SharedQueries;
-  readonly #writes: SharedWrites;
 
   constructor(modules: SiblingsSequencerModules) {
     this.#modules = modules;
     this.#trust = new ActorTrust(modules.renewActor);
-    this.#queries = new SharedQueries(modules);
-    this.#writes = sharedWrites(modules);
   }
 
   /** Whether every version created by this node's actor is on its disk. */
@@ -140,11 +135,10 @@ export class SiblingsSequencer {
   ): Promise<Forwarded> {
     const modules = this.#modules;
     const { blindWrites, siblingsMax } = plan.properties;
-    const order = queryOrder(modules.replicas, plan.preferenceList);
     // The queried replicas note this attempt, so that the write's other attempts learn of it. It is undefined if
     // retries have no guarantee, as with R + W ≤ N.
     const attempt = announcedAttempt(plan, modules.timestamps.reading(), modules);
-    let query = await this.#queries.query(plan, order, attempt);
+    let query = await queryTimestamp(plan, attempt, modules);
     // A blind write has no causal context and supersedes all that the query found, if the bucket allows that.
     const isBlind = plan.context === undefined && blindWrites === "overwrite";
     let context = plan.context ?? (isBlind ? query.seen : NOTHING_SEEN);
@@ -157,14 +151,14 @@ export class SiblingsSequencer {
       context = await settle(plan, stable, modules);
       // A blind write now has the context of the repair's read. That may include B, which a client wrote after another
       // attempt of this write was acknowledged. So look the write id up again, rather than supersede B.
-      if (isBlind) query = await queryTimestamp(plan, order, attempt, modules);
+      if (isBlind) query = await queryTimestamp(plan, attempt, modules);
     }
     const { witnesses } = query;
     if (witnesses.length > 0) {
       // A sequencer starts with half of the timeout, so that the coordinator can try another replica.
       // `restoreFullTimeout` gives it the rest once it confirms or replicates a version.
       plan.deadline.restoreFullTimeout();
-      const { record, ...known } = await confirmKnown(plan, order, { witnesses, attempt }, modules);
+      const { record, ...known } = await confirmKnown(plan, { witnesses, attempt }, modules);
       const { timestamp } = known.version;
       // A blind write was free to supersede every version before its own.
       const watermark = isBlind ? timestamp : stable;
@@ -197,15 +191,14 @@ export class SiblingsSequencer {
     const write = { version, context, recent, clock, watermark: marksUpTo, pruneUpTo };
     const record = successor(plan.key, before, write);
     this.#checkSpace(plan, { before, record, clock });
-    const shared = this.#writes;
-    const replicated = { record, timestamp, purpose: "client", watchLocalWrite, shared } as const;
+    const replicated = { record, timestamp, purpose: "client", watchLocalWrite } as const;
     plan.deadline.restoreFullTimeout();
-    const acked = await replicate(plan, order, replicated, modules);
+    const acked = await replicate(plan, replicated, modules);
     this.#settled.noteStored(plan, { before, record, wasRepaired: isUnsettled });
     // Step 6. `hasRival`: another attempt has queried a replica, and may still be running.
     if (attempt !== undefined && (mayBeRetry(plan) || query.hasRival)) {
       const stored = { record, timestamp, actor };
-      await raiseBarrier(plan, order, { tag: attempt.tag, stored }, modules);
+      await raiseBarrier(plan, { tag: attempt.tag, stored }, modules);
     }
     return {
       version,
@@ -248,7 +241,8 @@ export class SiblingsSequencer {
     if (plan.mustNotGrow === true) checkGrowth(plan.key, { before, next: record, clock });
     // Fail early if the local disk would reject the record. Otherwise only other replicas would store it, and this node
     // would have to become a new actor, which adds an entry to the causal context of every key it writes.
-    const reason = this.#modules.refusalOf(record, this.#writes[plan.durability].backlog);
+    const { engine, refusalOf } = this.#modules;
+    const reason = refusalOf(record, engine.backlog(SEQUENCER_WRITES[plan.durability]));
     if (reason !== undefined) {
       throw notSequenced(plan, reasonText(reason));
     }

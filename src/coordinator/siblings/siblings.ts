@@ -3,8 +3,8 @@ import type { KvRecord } from "../../core/version/record.ts";
 import { clientContext } from "../../core/version/siblings/client-context.ts";
 import type { RecordView } from "../../core/version/view.ts";
 import type { Protocol, ProtocolModules } from "../protocol.ts";
-import { readForClient, readFrom } from "../sessions/client-read.ts";
-import { FORWARDING, write } from "./write.ts";
+import { readForClient } from "../sessions/client-read.ts";
+import { write } from "./write.ts";
 import {
   storesExpiredValue,
   hasNoValue,
@@ -12,16 +12,14 @@ import {
   withoutValues,
 } from "../../core/version/gc-eligibility.ts";
 import type { SiblingsRecord } from "../../core/version/siblings/siblings-record.ts";
-import { read, type ReadModules } from "../rounds/quorum-read.ts";
-import type { WriteBackPlan } from "../rounds/write-back.ts";
+import { read, type ReadModules } from "../quorum/quorum-read.ts";
+import type { WriteBackPlan } from "../quorum/read-repair.ts";
 
 /** Concurrent writes are kept as siblings until a client merges them. A replica of the key creates each version. */
 export const SIBLINGS: Protocol = {
-  read: (operation, modules) => readForClient(operation, modules, contextOf),
-  readFrom: (operation, responses, modules) => readFrom(operation, responses, modules, contextOf),
+  read: (operation, modules, caller) => readForClient(operation, modules, caller, contextOf),
   write,
   repair,
-  forwarding: FORWARDING,
 };
 
 /** A read returns all siblings, and the causal context with which a write supersedes them. */

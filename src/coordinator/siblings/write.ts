@@ -1,53 +1,39 @@
 import { assert } from "../../core/assert.ts";
-import type { CausalContext } from "../../core/causal/causal-context.ts";
+import type { CausalContext } from "../../core/causal/vector-clock.ts";
 import { KvError } from "../../core/errors.ts";
 import type { WriteResult } from "../../ports/operations.ts";
-import {
-  writePlanOf,
-  type Forwarding,
-  type ProtocolModules,
-  type WriteOperation,
-} from "../protocol.ts";
-import { withRefuserLast, forward, type ForwardResult } from "../rounds/forward.ts";
-import { proposingOrder, queryOrder } from "../rounds/round.ts";
+import { Converting, type Caller } from "../engine/caller.ts";
+import { proposingOrder, queryOrder } from "../engine/replica-order.ts";
+import { Forward, type ForwardResult } from "../forwarding/forward.ts";
+import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
 /**
  * Coordinates a write of a `siblings` key: forwards it with the client's causal context to a sequencer, which creates
  * the version. Versions that the client has not seen remain as siblings.
  *
- * @throws KvError `context-invalid`, `context-required`; else as {@link forward}
+ * Fails with KvError `context-invalid` or `context-required`, and as {@link Forward} does.
  */
-export async function write(
+export function write(
   operation: WriteOperation,
   modules: ProtocolModules,
-): Promise<WriteResult> {
+  caller: Caller<WriteResult>,
+): void {
+  const { replicas } = modules;
   const session = KeySession.of(operation.request, operation.target, modules);
-  const plan = FORWARDING.planOf(operation, modules);
-  // A replica that has already refused to sequence this write (`refusedBy`) is tried last.
-  const order = withRefuserLast(FORWARDING.orderOf(plan, modules), operation.request.refusedBy);
-  const forwarded = await forward(plan, order, modules);
-  return resultOf(operation, forwarded, modules, session);
-}
-
-export const FORWARDING: Forwarding = {
-  // No object spread here: on Node 20, its result is slow to create and slow to read.
-  planOf: (operation, modules) =>
-    Object.assign(writePlanOf(operation, modules), {
-      action: "write",
-      context: contextOf(operation, modules),
-      condition: undefined,
-      mustNotGrow: operation.request.mustNotGrow,
-      arrival: operation.request.arrival,
-    } as const),
+  const context = contextOf(operation, modules);
+  const plan = writePlanOf(operation, modules, { action: "write", condition: undefined, context });
   // In a bucket at its quota, a sequencer checks that the write does not enlarge its own record. Two sequencers could
   // each pass that check and together add a sibling, so all coordinators must then choose the same one.
-  orderOf: ({ mustNotGrow, preferenceList }, { replicas }) =>
-    mustNotGrow === true
-      ? proposingOrder(replicas, preferenceList)
-      : queryOrder(replicas, preferenceList, "forward"),
-  resultOf: (operation, _plan, ended, modules) => resultOf(operation, ended, modules),
-};
+  const order =
+    plan.mustNotGrow === true
+      ? proposingOrder(replicas, plan.preferenceList)
+      : queryOrder(replicas, plan.preferenceList, "forward");
+  const onWritten = new Converting(caller, (forwarded: ForwardResult) =>
+    resultOf(operation, forwarded, modules, session),
+  );
+  new Forward(plan, order, modules, onWritten).start();
+}
 
 function resultOf(
   { target: { key, epoch }, w }: WriteOperation,

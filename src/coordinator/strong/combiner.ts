@@ -1,9 +1,11 @@
 import { assert } from "../../core/assert.ts";
+import { TurnoverMap } from "../../core/limits/turnover-map.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import { RECENT_MAX } from "../../core/version/recent-writes.ts";
+import type { Caller } from "../engine/caller.ts";
 import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
 import { IncrementBatch, type IncrementPlan } from "./increment-batch.ts";
-import type { BatchModules } from "./operation-batch.ts";
+import type { BatchModules, OperationBatch } from "./operation-batch.ts";
 import type { Proposer } from "./proposer.ts";
 import { WriteBatch } from "./write-batch.ts";
 import { StepBatch } from "./steps/step-batch.ts";
@@ -25,21 +27,22 @@ const DEADLINE_SPREAD_MAX = 0.25;
 
 interface CombinerModules extends BatchModules {
   readonly proposer: Pick<Proposer, "propose">;
-  /** Acquires the key's lock in time for this plan, or throws a KvError. */
+  /** Acquires the key's lock in time for this plan, or rejects with a KvError. */
   readonly lock: (plan: SequencerPlan) => (() => void) | Promise<() => void>;
 }
 
-/** An operation that leaves the wait for the key's lock to an earlier one, the leader of its group. */
-interface Joiner {
+interface Member {
   readonly plan: SequencerPlan;
-  readonly resolve: (response: SequencerResponse | Promise<SequencerResponse>) => void;
+  readonly caller: Caller<SequencerResponse>;
 }
 
 interface Group {
   readonly leader: SequencerPlan;
-  readonly joined: Joiner[];
-  /** How many operations of the group, including the leader, may add a write id. */
+  /** The leader, and then the joiners, which leave the wait for the key's lock to it. */
+  members: Member[];
+  /** How many of them may add a write id. */
   writes: number;
+  unlock: (() => void) | undefined;
 }
 
 /**
@@ -60,41 +63,41 @@ interface Group {
 export class Combiner {
   readonly #modules: CombinerModules;
   /** The groups that can still be joined: per key, one for each kind of batch. */
-  readonly #openIncrements = new Map<string, Group>();
-  readonly #openOthers = new Map<string, Group>();
-  readonly #openSteps = new Map<string, Group>();
+  readonly #openIncrements = new TurnoverMap<string, Group>();
+  readonly #openOthers = new TurnoverMap<string, Group>();
+  readonly #openSteps = new TurnoverMap<string, Group>();
   /** Apart from the other steps, because a full disk refuses tickets, but must accept releases. */
-  readonly #openTickets = new Map<string, Group>();
+  readonly #openTickets = new TurnoverMap<string, Group>();
+  /** The groups that have their lock. They stay open until the running code returns, for the rest of a batch. */
+  #ready: Group[] = [];
 
   constructor(modules: CombinerModules) {
     this.#modules = modules;
   }
 
-  /** Runs the operation, alone or in a group, and resolves to its response. */
-  sequence(plan: SequencerPlan): Promise<SequencerResponse> {
-    if (!isCombinable(plan)) return this.#runAlone(plan);
-    const group = this.#openGroupsFor(plan).get(plan.keyId);
-    if (group === undefined || !this.#canJoin(group, plan)) return this.#lead(plan);
+  /** Runs the operation, alone or in a group. The caller is called only after this has returned. */
+  sequence(plan: SequencerPlan, caller: Caller<SequencerResponse>): void {
+    const open = isCombinable(plan) ? this.#openGroupsFor(plan) : undefined;
+    const group = open?.get(plan.keyId);
+    if (group === undefined || !this.#canJoin(group, plan))
+      return this.#lead({ plan, caller }, open);
     if (isWrite(plan)) group.writes += 1;
     plan.deadline.restoreFullTimeout();
-    return new Promise((resolve) => {
-      group.joined.push({ plan, resolve });
-    });
+    group.members.push({ plan, caller });
   }
 
-  #canJoin({ leader, joined, writes }: Group, plan: SequencerPlan): boolean {
+  #canJoin({ leader, members, writes }: Group, plan: SequencerPlan): boolean {
     // One proposal has one set of replicas and one write quorum.
     if (plan.configVersion !== leader.configVersion || plan.w !== leader.w) return false;
-    if (joined.length + 1 >= GROUP_OPERATIONS_MAX) return false;
+    if (members.length >= GROUP_OPERATIONS_MAX) return false;
     // Increments have their own, longer list of write ids, so `COMBINED_WRITES_MAX` does not apply to them.
     if (isIncrement(plan)) return true;
     if (isWrite(plan) && writes >= COMBINED_WRITES_MAX) return false;
     if (plan.step !== undefined) {
-      if (joined.length + 1 >= INTENTS_MAX) return false;
+      if (members.length >= INTENTS_MAX) return false;
       // An id includes the proposal's ballot, so one proposal must not place, remove and again place an intent.
       const attempt = attemptOfStep(plan.step);
-      const isOfAttempt = ({ step }: SequencerPlan): boolean => attemptOfStep(step) === attempt;
-      if (isOfAttempt(leader) || joined.some((it) => isOfAttempt(it.plan))) return false;
+      if (members.some((it) => attemptOfStep(it.plan.step) === attempt)) return false;
     }
     // A group waits by its leader's deadline, and proposes by the latest one, so the deadlines must be similar.
     // Otherwise an operation with a short timeout, such as a lock's renewal, could fail too late to try another
@@ -104,100 +107,121 @@ export class Combiner {
     return spreadMs <= (endsAt - this.#modules.clock.now()) * DEADLINE_SPREAD_MAX;
   }
 
-  async #runAlone(plan: SequencerPlan): Promise<SequencerResponse> {
-    const unlock = await this.#modules.lock(plan);
-    return responseAt(await this.#propose([plan]).finally(unlock), 0);
+  /** @param open where others find the group; undefined if the operation runs alone */
+  #lead(member: Member, open?: TurnoverMap<string, Group>): void {
+    const { plan: leader } = member;
+    const writes = isWrite(leader) ? 1 : 0;
+    const group: Group = { leader, members: [member], writes, unlock: undefined };
+    open?.set(leader.keyId, group);
+    const lock = this.#modules.lock(leader);
+    if (lock instanceof Promise) {
+      const onLocked = (unlock: () => void): void => {
+        group.unlock = unlock;
+        this.#propose(group);
+      };
+      return void lock.then(onLocked, (error: unknown) => this.#disband(group, error));
+    }
+    group.unlock = lock;
+    if (this.#ready.push(group) === 1) void Promise.resolve().then(() => this.#proposeReady());
   }
 
-  async #lead(leader: SequencerPlan): Promise<SequencerResponse> {
-    const group: Group = { leader, joined: [], writes: isWrite(leader) ? 1 : 0 };
-    this.#openGroupsFor(leader).set(leader.keyId, group);
-    let unlock: () => void;
-    try {
-      unlock = await this.#modules.lock(leader);
-    } catch (error) {
-      this.#close(group);
-      // The others may have more time left than their leader had.
-      for (const { plan, resolve } of this.#dropOverdue(group.joined)) {
-        plan.deadline.halve();
-        resolve(this.sequence(plan));
-      }
-      throw error;
-    }
+  #proposeReady(): void {
+    const ready = this.#ready;
+    this.#ready = [];
+    for (const group of ready) this.#propose(group);
+  }
+
+  /** The leader did not get the lock. The others may have more time left than it had. */
+  #disband(group: Group, error: unknown): void {
     this.#close(group);
-    let response: SequencerResponse;
-    try {
-      const joined = this.#dropOverdue(group.joined);
-      const proposed = this.#propose([leader, ...joined.map(({ plan }) => plan)]);
-      joined.forEach(({ plan, resolve }, at) =>
-        resolve(
-          proposed.then((all) => this.#retryFailedRead(plan, responseAt(all, at + 1), group)),
-        ),
-      );
-      response = responseAt(await proposed, 0);
-    } finally {
-      unlock();
+    const [leader, ...joined] = group.members;
+    for (const { plan, caller } of joined) {
+      plan.deadline.halve();
+      this.sequence(plan, caller);
     }
-    return this.#retryFailedRead(leader, response, group);
+    leader?.caller.reject(error);
+  }
+
+  #propose(group: Group): void {
+    this.#close(group);
+    const plans = group.members.map(({ plan }) => plan);
+    // The proposal runs on the latest deadline, so that one client's short timeout does not fail the others. A joiner's
+    // was extended, so it must be halved again.
+    const plan = plans.reduce((a, b) => (b.deadline.endsAt > a.deadline.endsAt ? b : a));
+    if (plan !== group.leader) plan.deadline.halve();
+    const caller: Caller<readonly SequencerResponse[]> = {
+      resolve: (responses) => this.#respond(group, responses),
+      reject(error) {
+        release(group);
+        for (const member of group.members) member.caller.reject(error);
+      },
+    };
+    let batch: OperationBatch;
+    try {
+      batch = this.#batchOf(plans);
+    } catch (error) {
+      return caller.reject(error);
+    }
+    this.#modules.proposer.propose(plan, batch, caller);
+  }
+
+  #batchOf(plans: readonly SequencerPlan[]): OperationBatch {
+    const modules = this.#modules;
+    if (plans[0]?.step !== undefined) return new StepBatch(plans, modules);
+    const areIncrements = plans.every(isIncrement);
+    if (plans.length > 1) {
+      const { combinedOperations } = modules.telemetry.metrics;
+      for (const { action } of plans)
+        combinedOperations.with(areIncrements ? "increment" : action).add();
+    }
+    return areIncrements ? new IncrementBatch(plans, modules) : new WriteBatch(plans, modules);
   }
 
   /**
-   * Returns the response, but retries a failed read alone. It may have failed only because of the writes in its group,
-   * which a nearly full disk refuses.
+   * A failed read is retried alone. It may have failed only because of the writes in its group, which a nearly full
+   * disk refuses.
    */
-  #retryFailedRead(
-    plan: SequencerPlan,
-    response: SequencerResponse,
-    { writes }: Group,
-  ): SequencerResponse | Promise<SequencerResponse> {
-    const mayRetry = plan.action === "read" && writes > 0 && !plan.deadline.passed;
-    if (response.kind !== "failed" || !mayRetry || plan.step !== undefined) return response;
-    plan.deadline.halve();
-    return this.#runAlone(plan);
+  #respond(group: Group, responses: readonly SequencerResponse[]): void {
+    const { members, writes } = group;
+    release(group);
+    members.forEach((member, at) => {
+      const { action, deadline, step } = member.plan;
+      const response = responseAt(responses, at);
+      const isFailedRead = response.kind === "failed" && action === "read" && step === undefined;
+      if (!isFailedRead || writes === 0 || deadline.passed) return member.caller.resolve(response);
+      deadline.halve();
+      this.#lead(member);
+    });
   }
 
-  #openGroupsFor(plan: SequencerPlan): Map<string, Group> {
+  #openGroupsFor(plan: SequencerPlan): TurnoverMap<string, Group> {
     if (plan.step !== undefined)
       return plan.action === "write" ? this.#openTickets : this.#openSteps;
     return isIncrement(plan) ? this.#openIncrements : this.#openOthers;
   }
 
+  /** Takes no further joiners, and rejects those whose deadline has passed. */
   #close(group: Group): void {
     const open = this.#openGroupsFor(group.leader);
     if (open.get(group.leader.keyId) === group) open.delete(group.leader.keyId);
-  }
-
-  /** Rejects the operations whose deadline has passed, and returns the others. */
-  #dropOverdue(joined: readonly Joiner[]): readonly Joiner[] {
-    if (joined.length === 0) return joined;
+    if (group.members.length === 1) return;
     const now = this.#modules.clock.now();
-    return joined.filter(({ plan, resolve }) => {
+    group.members = group.members.filter(({ plan, caller }) => {
       // `passed` may wait for a timer that is late, so the clock is checked too.
-      if (!plan.deadline.passed && now < plan.deadline.endsAt) return true;
+      if (plan === group.leader || (!plan.deadline.passed && now < plan.deadline.endsAt))
+        return true;
       const error = notSequenced(plan, "is still busy with earlier writes of the key");
-      resolve({ kind: "failed", error });
+      caller.resolve({ kind: "failed", error });
       return false;
     });
   }
+}
 
-  #propose(plans: readonly SequencerPlan[]): Promise<readonly SequencerResponse[]> {
-    // The proposal runs on the latest deadline, so that one client's short timeout does not fail the others. A joiner's
-    // was extended, so it must be halved again.
-    const plan = plans.reduce((a, b) => (b.deadline.endsAt > a.deadline.endsAt ? b : a));
-    if (plan !== plans[0]) plan.deadline.halve();
-    const { proposer, telemetry } = this.#modules;
-    if (plan.step !== undefined) return proposer.propose(plan, new StepBatch(plans, this.#modules));
-    const areIncrements = plans.every(isIncrement);
-    if (plans.length > 1) {
-      for (const { action } of plans) {
-        telemetry.metrics.combinedOperations.with(areIncrements ? "increment" : action).add();
-      }
-    }
-    const batch = areIncrements
-      ? new IncrementBatch(plans, this.#modules)
-      : new WriteBatch(plans, this.#modules);
-    return proposer.propose(plan, batch);
-  }
+/** Releases the key's lock at most once, even if a bug ends the proposal twice: it may have a new holder by then. */
+function release(group: Group): void {
+  const { unlock } = group;
+  group.unlock = undefined;
+  unlock?.();
 }
 
 /**

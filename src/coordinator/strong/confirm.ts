@@ -2,8 +2,8 @@ import { KvError } from "../../core/errors.ts";
 import type { SequencerAction } from "../../core/messages/sequencer.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { writeIdentity } from "../../core/version/write-identity.ts";
-import { forward } from "../rounds/forward.ts";
-import { proposingOrder } from "../rounds/round.ts";
+import { forward } from "../forwarding/forward.ts";
+import { proposingOrder } from "../engine/replica-order.ts";
 import type { RegisterPlan } from "./query-register.ts";
 import type { ProtocolModules } from "../protocol.ts";
 

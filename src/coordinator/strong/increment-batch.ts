@@ -1,4 +1,4 @@
-import { NOTHING_SEEN } from "../../core/causal/causal-context.ts";
+import { NOTHING_SEEN } from "../../core/causal/vector-clock.ts";
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import type { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
@@ -19,7 +19,7 @@ import type { Increment } from "../../core/version/update.ts";
 import type { Version } from "../../core/version/version.ts";
 import type { WriteIdentity } from "../../core/version/write-identity.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
-import { versionOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts";
+import { versionOf, type AssignedTimestamp } from "../quorum/assign-timestamp.ts";
 import { incrementError, type Rejection } from "./increment-errors.ts";
 import {
   failureOf,

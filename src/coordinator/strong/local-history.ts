@@ -3,9 +3,9 @@ import { mayBeUnmarkedRetry } from "../../core/attempts/derived-id.ts";
 import { isFull, RECENT_MS, type EarlierVerdict } from "../../core/version/recent-writes.ts";
 import { namesVersion } from "../../core/version/strong/condition.ts";
 import { evictedUpToOf } from "../../core/version/strong/increment-window.ts";
-import type { ForwardPlan } from "../rounds/forward-plan.ts";
+import type { ForwardPlan } from "../forwarding/forward-plan.ts";
 import type { OperationBatch } from "./operation-batch.ts";
-import type { Decided, ProposalModules } from "./proposal.ts";
+import type { LastProposal, ProposalModules } from "./proposal.ts";
 import {
   ABSENT,
   lookBackMs,
@@ -14,7 +14,6 @@ import {
   type RegisterHistory,
 } from "./register-history.ts";
 
-type LastProposal = Pick<Decided, "proposerSince" | "record">;
 type LocalModules = Pick<ProposalModules, "clock" | "evictedWrites" | "windowLimits">;
 
 /**

@@ -9,9 +9,9 @@ import {
 } from "../../core/version/strong/lease.ts";
 import type { WriteEffects } from "../../core/version/update.ts";
 import type { Content, Version } from "../../core/version/version.ts";
-import { ttlStartMsOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts";
-import type { ForwardPlan } from "../rounds/forward-plan.ts";
-import type { WritePlan } from "../rounds/replicate.ts";
+import { ttlStartMsOf, type AssignedTimestamp } from "../quorum/assign-timestamp.ts";
+import type { ForwardPlan } from "../forwarding/forward-plan.ts";
+import type { WritePlan } from "../quorum/replicate.ts";
 
 // Decides the content and the kind of lease of a `strong` key's next version, where they depend on the current one.
 //

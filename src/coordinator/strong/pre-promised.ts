@@ -156,12 +156,12 @@ export class PrePromisedBallots {
       preemptedBy: votes.preemptedBy,
     });
     // A replica's rejection may arrive after the majority has decided. It would reject every later pre-promised ballot.
-    votes.onPreempted = (preemptedBy) => {
+    votes.watchPreemption((preemptedBy) => {
       const kept = this.#cache.get(plan.keyId);
       // The entry may have been taken since, or may belong to a later proposal.
       if (kept?.record.accepted === record.accepted)
         this.#cache.set(plan.keyId, { ...kept, preemptedBy });
-    };
+    });
   }
 }
 

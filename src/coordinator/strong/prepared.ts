@@ -8,7 +8,7 @@ import type { Instant } from "../../ports/clock.ts";
 import type { RegisterHistory } from "./register-history.ts";
 import { findRecent, newestListed, type KnownWrite } from "../../core/version/recent-writes.ts";
 import { locksKey } from "../../core/version/strong/intent.ts";
-import type { ForwardPlan } from "../rounds/forward-plan.ts";
+import type { ForwardPlan } from "../forwarding/forward-plan.ts";
 import type { LockState } from "../../core/version/strong/intent-list.ts";
 
 /**

@@ -16,25 +16,27 @@ import { expiresInMs } from "../../core/version/strong/lease.ts";
 import { encodeStrong, type StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Version } from "../../core/version/version.ts";
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
-import { awakeNow, sleep, type Instant } from "../../ports/clock.ts";
-import type { ForwardPlan } from "../rounds/forward-plan.ts";
+import { awakeNow, sleep, type Clock, type Instant } from "../../ports/clock.ts";
+import type { ForwardPlan } from "../forwarding/forward-plan.ts";
 import {
   assignTimestamp,
   type AssignedTimestamp,
   type WriteModules,
-} from "../rounds/assign-timestamp.ts";
-import { writeFailure } from "../rounds/replicate.ts";
-import { quorumFailure } from "../rounds/replica-selector.ts";
+} from "../quorum/assign-timestamp.ts";
+import { writeFailure } from "../quorum/replicate.ts";
+import { after, type Caller } from "../engine/caller.ts";
+import type { Phase } from "../engine/phase.ts";
+import { Round } from "../engine/round.ts";
 import { expiryOf, nextTimestamp, withoutCollectable, type Prepared } from "./prepared.ts";
 import type { BatchModules, OperationBatch } from "./operation-batch.ts";
-import type { VoteRounds } from "./vote-rounds.ts";
 import { bucketWatermark, isWritable } from "../../core/mirror/mirror.ts";
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { hasRoomFor, isFull } from "../../core/version/recent-writes.ts";
 import type { EvictedWrites } from "../../ports/write-history.ts";
 import { reportedHistory } from "./register-history.ts";
 import { locksKey } from "../../core/version/strong/intent.ts";
-import type { VoteRequest } from "../../core/messages/vote.ts";
+import { requestVote } from "../../ports/peer-handler.ts";
+import type { Vote, VoteRequest } from "../../core/messages/vote.ts";
 import { NO_INTENTS } from "../../core/version/strong/intent-list.ts";
 
 /** How long a proposer waits for promises beyond the majority, if it needs them to tell whether a write is a retry. */
@@ -45,7 +47,6 @@ export interface ProposalModules extends WriteModules, Pick<BatchModules, "windo
   /** No replica has garbage-collected anything above this timestamp. */
   readonly highestWatermark: () => HlcTimestamp;
   readonly evictedWrites: EvictedWrites;
-  readonly votes: VoteRounds;
 }
 
 export interface Decided {
@@ -62,9 +63,43 @@ export interface Decided {
   readonly proposerSince: Instant;
 }
 
+export type LastProposal = Pick<Decided, "proposerSince" | "record">;
+type AcceptVote = Extract<VoteRequest, { kind: "accept" }>;
+
+interface PrepareRequest {
+  readonly ballot: Ballot;
+  /** The writes whose ids the acceptors have looked up. */
+  readonly lookedUp: readonly ForwardPlan[];
+  readonly last: LastProposal | undefined;
+}
+
+/** The register's value is live or has expired. Both are undefined for a tombstone, and for a key that was never written. */
+interface Current {
+  /** The register as the batch gets it. */
+  readonly found: Prepared;
+  readonly expired: LwwRecord | undefined;
+  readonly live: Version | undefined;
+}
+
+/** Gets the end of each phase. It is rejected with a KvError if no majority responds. */
+export interface ProposalOwner extends Pick<Caller<never>, "reject"> {
+  onPrepared(prepared: Prepared): void;
+  onDecided(decided: Decided): void;
+  onPreempted(): void;
+}
+
+const PREPARE: Phase<VoteRequest, Vote> = {
+  name: "promise",
+  send: ({ replica, deadline, span }, request, onResponse) =>
+    requestVote(replica, request, deadline, onResponse, span),
+  sendMany: ({ replica, deadline, span }, requests, onResponse) =>
+    replica.voteMany(requests, deadline, onResponse, span),
+};
+const ACCEPT: Phase<VoteRequest, Vote> = { ...PREPARE, name: "accept" };
+
 /**
- * One CASPaxos change of a register for a batch of client operations. `Proposer` calls {@link prepare} and
- * {@link decide} in turn, and repeats them while other proposers preempt it. A thrown error says only why the proposal
+ * One CASPaxos change of a register for a batch of client operations. Its owner calls {@link prepare} and
+ * {@link decide} in turn, and repeats them while other proposers preempt it. An error says only why the proposal
  * failed. {@link OperationBatch.failures} works out whether each client operation may still have been applied.
  *
  * A proposal also expires values, because expiry is a write.
@@ -92,6 +127,7 @@ export class Proposal {
   readonly #plan: ForwardPlan;
   readonly #modules: ProposalModules;
   readonly #batch: OperationBatch;
+  readonly #owner: ProposalOwner;
   /** The highest ballot that has preempted this proposal so far. */
   #preemptedBy: Ballot;
   /**
@@ -105,11 +141,13 @@ export class Proposal {
     modules: ProposalModules,
     preemptedBy: Ballot,
     batch: OperationBatch,
+    owner: ProposalOwner,
   ) {
     this.#batch = batch;
     this.#preemptedBy = preemptedBy;
     this.#plan = plan;
     this.#modules = modules;
+    this.#owner = owner;
   }
 
   /**
@@ -117,13 +155,17 @@ export class Proposal {
    * a nearly full disk accepts it. Deletes prepare as `repair` (`preparePurpose`), so that they still get through.
    *
    * @param last this node's last decided proposal for the key, if it still knows it
-   * @returns undefined if preempted
-   * @throws KvError if no majority responds
    */
-  async prepare(last?: Pick<Decided, "proposerSince" | "record">): Promise<Prepared | undefined> {
-    const { clock, timestamps } = this.#modules;
-    this.#assigned = await assignTimestamp(this.#plan, timestamps);
-    const ballot = this.#ballotAbove(last?.record.promised ?? NO_BALLOT, this.#assigned.timestamp);
+  prepare(last: LastProposal | undefined): void {
+    const assigned = assignTimestamp(this.#plan, this.#modules.timestamps);
+    if (assigned instanceof Promise)
+      after(assigned, (it) => this.#requestPromises(it, last), this.#owner);
+    else this.#requestPromises(assigned, last);
+  }
+
+  #requestPromises(assigned: AssignedTimestamp, last: LastProposal | undefined): void {
+    this.#assigned = assigned;
+    const ballot = this.#ballotAbove(last?.record.promised ?? NO_BALLOT, assigned.timestamp);
     assert(ballot > this.#preemptedBy, "a new ballot exceeds the one that preempted the last");
     const { key } = this.#plan;
     const purpose = this.#batch.preparePurpose ?? this.#batch.purpose;
@@ -131,15 +173,14 @@ export class Proposal {
     const areIncrements = this.#batch.increments !== undefined;
     const idHashes =
       lookedUp.length === 0 ? undefined : lookedUp.map(({ identity }) => identity.idHash);
-    const quorum = await this.#vote({
-      kind: "promise",
-      key,
-      ballot,
-      purpose,
-      idHashes,
-      areIncrements,
-    });
-    if (quorum === undefined) return undefined;
+    this.#vote({ kind: "promise", key, ballot, purpose, idHashes, areIncrements }, (quorum) =>
+      this.#onPromised(quorum, { ballot, lookedUp, last }),
+    );
+  }
+
+  #onPromised(quorum: VoteQuorum, { ballot, lookedUp, last }: PrepareRequest): void {
+    const { clock } = this.#modules;
+    const areIncrements = this.#batch.increments !== undefined;
     const { newest: found, leaseLeftMs } = quorum;
     const hasEvicted = mayHaveEvictedIds(found);
     const now = clock.now();
@@ -163,15 +204,17 @@ export class Proposal {
       ),
       proposerSince: isStillLast ? last.proposerSince : newProposerSince,
     };
-    if (!hasEvicted) return prepared;
+    if (!hasEvicted) return this.#owner.onPrepared(prepared);
     // A replica that has just resynced has too short a history, but one that has yet to respond may have enough. Late
     // promises still grow `quorum.histories`, which `prepared.history` reads on each call.
     const needsMoreHistories = (): boolean =>
       quorum.histories.length < this.#plan.preferenceList.length &&
       lookedUp.some((write) => prepared.history(write).kind === "forgotten");
-    for (let left = LATE_PROMISE_POLLS; left > 0 && needsMoreHistories(); left--)
-      await sleep(clock, LATE_PROMISE_POLL_MS);
-    return prepared;
+    const poll = (left: number): void => {
+      if (left === 0 || !needsMoreHistories()) return this.#owner.onPrepared(prepared);
+      after(sleep(clock, LATE_PROMISE_POLL_MS), () => poll(left - 1), this.#owner);
+    };
+    poll(LATE_PROMISE_POLLS);
   }
 
   /** A new ballot, above the one that came with this node's last proposal and any that has preempted this one. */
@@ -192,29 +235,33 @@ export class Proposal {
   /**
    * Phase 2 (accept): proposes the register's next value, even if it is unchanged. The value found may have been
    * accepted by only a minority, so the next reader might not find it otherwise.
-   *
-   * @returns undefined if preempted
-   * @throws KvError if no majority responds
    */
-  async decide(prepared: Prepared): Promise<Decided | undefined> {
-    const { buggify, clock, evictedWrites } = this.#modules;
-    const { key, deadline } = this.#plan;
-    const recent = prepared.registerValue?.recent ?? EMPTY_BYTES;
+  decide(prepared: Prepared): void {
     // A write id may leave the register only once a majority has stored it, or no majority of write histories would
     // know it. So if the value found may be undecided, it is first proposed unchanged.
     if (!prepared.isDecided && mayEvictIds(this.#batch, prepared)) {
       const confirmation = this.#acceptOf(prepared.ballot, prepared);
-      if ((await this.#vote(confirmation)) === undefined) return undefined;
-      // Accepting has also promised the next ballot, so no second prepare phase is needed.
-      return this.decide({ ...prepared, ballot: confirmation.record.promised, isDecided: true });
+      // Accepting also promises the next ballot, so no second prepare phase is needed.
+      const confirmed = { ...prepared, ballot: confirmation.record.promised, isDecided: true };
+      return this.#vote(confirmation, () => this.decide(confirmed));
     }
-    const { found, expired, live } = this.#currentIn(prepared);
+    const current = this.#currentIn(prepared);
     // Reuse the ballot's timestamp, unless a value is about to expire permanently: the clock may have jumped, and
     // `assignTimestamp` then throws `clock-unsafe`. There is also none to reuse if the prepare phase was skipped.
-    // `latest` is the highest timestamp that a correct clock could show; a new TTL starts no later than that.
-    const reused = expired === undefined ? this.#assigned : undefined;
-    const assigning = reused ?? assignTimestamp(this.#plan, this.#modules.timestamps);
-    const { timestamp, latest } = assigning instanceof Promise ? await assigning : assigning;
+    const reused = current.expired === undefined ? this.#assigned : undefined;
+    const assigned = reused ?? assignTimestamp(this.#plan, this.#modules.timestamps);
+    if (assigned instanceof Promise)
+      after(assigned, (it) => this.#propose(prepared, current, it), this.#owner);
+    else this.#propose(prepared, current, assigned);
+  }
+
+  /** `latest` is the highest timestamp that a correct clock could show; a new TTL starts no later than that. */
+  #propose(
+    prepared: Prepared,
+    { found, live }: Current,
+    { timestamp, latest }: AssignedTimestamp,
+  ): void {
+    const { buggify, clock } = this.#modules;
     const applied = this.#batch.apply(found, live, {
       timestamp: nextTimestamp(found, timestamp),
       latest,
@@ -224,28 +271,34 @@ export class Proposal {
     // entries need no history, because no attempt of them is expected any more.
     const window = applied?.window ?? withoutAged(prepared.window, this.#modules.windowLimits);
     const intents = applied?.intents ?? prepared.intents;
-    const leaseEndsAt = leaseEndOf(next, prepared, awakeNow(clock));
-    if (buggify("pause-before-write")) await sleep(clock, BUGGIFY_PAUSE_MS);
+    const leaseEndsAt = leaseEndOf(next, prepared, clock);
+    const request = this.#acceptOf(prepared.ballot, { registerValue: next, window, intents });
+    if (!buggify("pause-before-write")) return this.#accept(request, prepared, leaseEndsAt);
+    const pause = sleep(clock, BUGGIFY_PAUSE_MS);
+    after(pause, () => this.#accept(request, prepared, leaseEndsAt), this.#owner);
+  }
+
+  #accept(request: AcceptVote, prepared: Prepared, leaseEndsAt: number | undefined): void {
     // Before its first accept, a proposal has only half of the timeout, so that another replica can be tried.
     // `restoreFullTimeout` gives it the rest.
-    deadline.restoreFullTimeout();
-    const request = this.#acceptOf(prepared.ballot, { registerValue: next, window, intents });
-    const votes = await this.#vote(request);
-    if (votes === undefined) return undefined;
-    const { record } = request;
-    // Add the evicted ids to the local write history now. The next proposal relies on it, and the local replica may not
-    // have stored this record yet.
-    evictedWrites.noteEvicted(key, recent, record.recent);
-    if (prepared.window !== undefined && window !== undefined)
-      evictedWrites.noteEvictedIncrements(key, prepared.window, window);
-    return { record, votes, leaseEndsAt, proposerSince: prepared.proposerSince };
+    this.#plan.deadline.restoreFullTimeout();
+    this.#vote(request, (votes) => {
+      const { evictedWrites } = this.#modules;
+      const { key, record } = request;
+      // Add the evicted ids to the local write history now. The next proposal relies on it, and the local replica may
+      // not have stored this record yet.
+      evictedWrites.noteEvicted(key, prepared.registerValue?.recent ?? EMPTY_BYTES, record.recent);
+      if (prepared.window !== undefined && record.window !== undefined)
+        evictedWrites.noteEvictedIncrements(key, prepared.window, record.window);
+      this.#owner.onDecided({ record, votes, leaseEndsAt, proposerSince: prepared.proposerSince });
+    });
   }
 
   /** The accept request also asks for a promise of the next ballot, so the key's next proposal can skip phase 1. */
   #acceptOf(
     ballot: Ballot,
     { registerValue, window, intents }: Pick<Prepared, "registerValue" | "intents" | "window">,
-  ): Extract<VoteRequest, { kind: "accept" }> {
+  ): AcceptVote {
     const { key } = this.#plan;
     const promised = ballotAfter(ballot);
     const record = encodeStrong(key, {
@@ -272,15 +325,7 @@ export class Proposal {
     return expired === undefined && this.#batch.changesNothing(found, live);
   }
 
-  /**
-   * Whether the register's value is live or has expired. Both are undefined for a tombstone, and for a key that was
-   * never written. `found` is the register as the batch gets it.
-   */
-  #currentIn(prepared: Prepared): {
-    readonly found: Prepared;
-    readonly expired: LwwRecord | undefined;
-    readonly live: Version | undefined;
-  } {
+  #currentIn(prepared: Prepared): Current {
     const { registerValue, intents } = prepared;
     const live = registerValue?.isDeleted === false ? registerValue.version : undefined;
     if (registerValue === undefined || !this.#isDue(prepared))
@@ -301,36 +346,37 @@ export class Proposal {
     return expiresInMs(registerValue.version, { leftMs, wallMs: clock.wallMs() }) <= 0;
   }
 
-  /** @returns the quorum; undefined if preempted */
-  async #vote(request: VoteRequest): Promise<VoteQuorum | undefined> {
-    const { deadline, preferenceList } = this.#plan;
-    const w = acceptorsNeeded(this.#plan);
-    const quorum = new VoteQuorum({ replicas: preferenceList, needed: w });
-    const bytes = request.kind === "accept" ? request.record.bytes.length : 0;
-    // `first` is how many replicas are contacted at the start: all of them.
-    const vote = { preferenceList, first: preferenceList.length, quorum, deadline, bytes, request };
-    const { votes } = this.#modules;
-    // A shared round sends the votes of several keys in one message. It yields undefined if it has sent nothing. After
-    // a preemption the proposal runs alone, because a contended key would delay the others. A replica whose promise is
-    // too large for a shared response also reports a preemption, to get the request again on its own.
-    const sharing = this.#preemptedBy === NO_BALLOT ? votes.runShared(vote) : undefined;
-    const shared = sharing === undefined ? undefined : await sharing;
-    const { end, failed } = shared ?? (await votes.runAlone(vote));
-    // `met`: a majority has voted in favour.
-    if (end === "met") return quorum;
+  /** @param onMet called if a majority votes in favour */
+  #vote(request: VoteRequest, onMet: (quorum: VoteQuorum) => void): void {
+    const { deadline, key, preferenceList: replicas } = this.#plan;
+    const quorum = new VoteQuorum({ replicas, needed: acceptorsNeeded(this.#plan) });
+    const round = new Round({
+      phase: request.kind === "promise" ? PREPARE : ACCEPT,
+      item: request,
+      // After a preemption the proposal runs alone, because a contended key would delay the others. A replica whose
+      // promise is too large for a shared response also reports a preemption, to get the request again on its own.
+      sharedKey: this.#preemptedBy === NO_BALLOT ? key : undefined,
+      bytes: request.kind === "accept" ? request.record.bytes.length : 0,
+      replicas,
+      quorum,
+      deadline,
+    });
+    const onEnd = (): void => (round.end === "met" ? onMet(quorum) : this.#onLost(round));
+    this.#modules.engine.start(round, onEnd, this.#owner);
+  }
+
+  #onLost(round: Round<VoteRequest, Vote, VoteQuorum>): void {
+    const { end, item: request, quorum } = round;
     if (request.kind === "accept" && quorum.failedOutcome() === "unknown")
       this.#batch.markUnknown();
     if (quorum.preemptedBy !== NO_BALLOT && end !== "deadline") {
       this.#preemptedBy = quorum.preemptedBy;
-      return undefined;
+      return this.#owner.onPreempted();
     }
     const did = request.kind === "promise" ? "promised the ballot" : "accepted the proposal";
-    const { acked } = quorum;
-    throw this.#failure(
-      acked,
-      quorumFailure(end, { acked, needed: w, did }, failed),
-      quorum.isOutOfSpace,
-    );
+    const { acked, isOutOfSpace } = quorum;
+    const counts = { acked, needed: acceptorsNeeded(this.#plan) };
+    throw this.#failure(acked, round.describeFailure(counts, did), isOutOfSpace);
   }
 
   /** The outcome is provisional: `OperationBatch.failures` corrects it for operations that may have been applied. */
@@ -376,11 +422,11 @@ function mayEvictIds(batch: OperationBatch, { registerValue, window }: Prepared)
 function leaseEndOf(
   next: LwwRecord | undefined,
   prepared: Prepared,
-  now: number,
+  clock: Clock,
 ): number | undefined {
   const lease = next?.expires === true ? next.version.lease : undefined;
   if (lease === undefined) return undefined;
   return lease.id === prepared.registerValue?.version.lease?.id
     ? prepared.leaseEndsAt
-    : now + lease.ms;
+    : awakeNow(clock) + lease.ms;
 }

@@ -3,18 +3,16 @@ import { KvError } from "../../core/errors.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import { NO_BALLOT } from "../../core/version/strong/ballot.ts";
 import { digestOf } from "../../core/version/record.ts";
-import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
-import type { ForwardPlan } from "../rounds/forward-plan.ts";
-import type { WriteModules } from "../rounds/assign-timestamp.ts";
-import { checkConnected } from "../rounds/replicate.ts";
+import type { ForwardPlan } from "../forwarding/forward-plan.ts";
+import { after, type Caller } from "../engine/caller.ts";
+import { checkConnected } from "../quorum/replicate.ts";
 import type { Prepared } from "./prepared.ts";
-import { queryRegister } from "./query-register.ts";
-import { Proposal, type ProposalModules } from "./proposal.ts";
+import { registerRound } from "./query-register.ts";
+import { Proposal, type Decided, type ProposalModules, type ProposalOwner } from "./proposal.ts";
 import type { OperationBatch } from "./operation-batch.ts";
-import { VoteRounds } from "./vote-rounds.ts";
 import { localHistory } from "./local-history.ts";
 import { PrePromisedBallots, type PrePromised, type PrePromisedModules } from "./pre-promised.ts";
 
@@ -25,11 +23,18 @@ const PAUSE_MS = 4;
 const PAUSE_MS_MAX = 256;
 
 export interface ProposerModules
-  extends Omit<ProposalModules, "votes">, Pick<PrePromisedModules, "unchangedSince"> {
+  extends ProposalModules, Pick<PrePromisedModules, "unchangedSince"> {
   readonly rng: Rng;
 }
 
 type ProposerPlan = ForwardPlan & Pick<SequencerPlan, "configVersion" | "keyId">;
+type Responses = readonly SequencerResponse[];
+
+interface ChangeRequest {
+  readonly plan: ProposerPlan;
+  readonly batch: OperationBatch;
+  readonly caller: Caller<Responses>;
+}
 
 /**
  * Updates the register, the Paxos state of one key in a `strong` bucket, with CASPaxos (Rystsov, "CASPaxos: Replicated
@@ -39,66 +44,121 @@ type ProposerPlan = ForwardPlan & Pick<SequencerPlan, "configVersion" | "keyId">
  * ballot, a write takes one round and one fsync as long as the key has a single proposer.
  */
 export class Proposer {
-  readonly #modules: ProposerModules & ProposalModules;
+  readonly #modules: ProposerModules;
   readonly #prePromised: PrePromisedBallots;
 
   constructor(modules: ProposerModules) {
-    this.#modules = { ...modules, votes: new VoteRounds(modules) };
+    this.#modules = modules;
     this.#prePromised = new PrePromisedBallots(modules);
   }
 
   /**
-   * Runs a batch of operations on one key, and returns a response for each. The caller must hold this node's mutex
-   * for the key.
+   * Runs a batch of operations on one key. The caller must hold this node's mutex for the key. It gets a response for
+   * each operation, and is rejected only because of a bug. This does not throw.
    *
    * @param plan the key, replicas and deadline, from the operation whose deadline applies to the batch
    */
-  async propose(plan: ProposerPlan, batch: OperationBatch): Promise<readonly SequencerResponse[]> {
-    const modules = this.#modules;
+  propose(plan: ProposerPlan, batch: OperationBatch, caller: Caller<Responses>): void {
     try {
-      checkConnected(plan, modules);
-      // This node's last decided proposal for the key, with its pre-promised ballot. Taking it removes it from the
-      // cache, because a ballot must never be sent with two different values.
-      const last = this.#prePromised.take(plan);
-      const proposal = new Proposal(plan, modules, last?.preemptedBy ?? NO_BALLOT, batch);
-      // A majority accepted that proposal, but one replica may have rejected it for a higher ballot (`preemptedBy`).
-      // It would reject the pre-promised one too, so then start with a prepare phase above the higher ballot.
-      let prepared = last?.preemptedBy === NO_BALLOT ? this.#preparedOf(last, batch) : undefined;
-      if (prepared !== undefined && last !== undefined && batch.responsesIfPrepared) {
-        this.#prePromised.putBack(plan, last);
-        return batch.responsesIfPrepared;
-      }
-      // A batch that writes nothing, such as a read or a failed condition, needs no proposal if a majority still has
-      // the last one. The ballot then stays unused, and can serve the next batch.
-      if (prepared !== undefined && last !== undefined && proposal.changesNothing(prepared)) {
-        if (await isStillDecided(last.record, plan, modules)) {
-          this.#prePromised.putBack(plan, last);
-          return batch.responses(last.record, plan.w);
-        }
-      }
-      for (let retries = 0; retries < PROPOSALS_MAX; retries++) {
-        // Either phase returns undefined if it is preempted, and throws if no majority responds. `prepare` picks a
-        // ballot above that of `last`.
-        prepared ??= await proposal.prepare(last);
-        // A value that was found may be undecided, and is cached only after a proposal.
-        if (prepared?.isNew === true && batch.responsesIfPrepared) {
-          this.#prePromised.keepUnused(plan, prepared);
-          return batch.responsesIfPrepared;
-        }
-        const decided = prepared && (await proposal.decide(prepared));
-        if (decided !== undefined) {
-          this.#prePromised.keep(plan, decided);
-          return batch.responses(decided.record, withoutExtra(decided.votes.acked, plan));
-        }
-        prepared = undefined;
-        const pauseMs = Math.min(PAUSE_MS * 2 ** retries, PAUSE_MS_MAX);
-        await sleep(modules.clock, pauseMs * modules.rng.fraction());
-      }
-      throw proposal.preemptedAgain(PROPOSALS_MAX);
+      checkConnected(plan, this.#modules);
+      new RegisterChange({ plan, batch, caller }, this.#prePromised, this.#modules).start();
     } catch (error) {
-      if (error instanceof KvError) return batch.failures(error);
-      throw error;
+      fail(batch, caller, error);
     }
+  }
+}
+
+function fail(batch: OperationBatch, caller: Caller<Responses>, error: unknown): void {
+  if (error instanceof KvError) caller.resolve(batch.failures(error));
+  else caller.reject(error);
+}
+
+/** Takes one batch through the phases of its `Proposal`, and repeats them if it is preempted. */
+class RegisterChange implements ProposalOwner {
+  readonly #plan: ProposerPlan;
+  readonly #batch: OperationBatch;
+  readonly #caller: Caller<Responses>;
+  readonly #prePromised: PrePromisedBallots;
+  readonly #modules: ProposerModules;
+  /** This node's last decided proposal for the key, with its pre-promised ballot. */
+  readonly #last: PrePromised | undefined;
+  readonly #proposal: Proposal;
+  #preemptions = 0;
+
+  constructor(
+    { plan, batch, caller }: ChangeRequest,
+    prePromised: PrePromisedBallots,
+    modules: ProposerModules,
+  ) {
+    this.#plan = plan;
+    this.#batch = batch;
+    this.#caller = caller;
+    this.#prePromised = prePromised;
+    this.#modules = modules;
+    // Taking it removes it from the cache, because a ballot must never be sent with two different values.
+    this.#last = prePromised.take(plan);
+    this.#proposal = new Proposal(plan, modules, this.#last?.preemptedBy ?? NO_BALLOT, batch, this);
+  }
+
+  start(): void {
+    const last = this.#last;
+    // A majority accepted that proposal, but one replica may have rejected it for a higher ballot (`preemptedBy`).
+    // It would reject the pre-promised one too, so then start with a prepare phase above the higher ballot.
+    const prepared = last?.preemptedBy === NO_BALLOT ? this.#preparedOf(last) : undefined;
+    if (last === undefined || prepared === undefined) return this.#proposal.prepare(last);
+    const { responsesIfPrepared } = this.#batch;
+    if (responsesIfPrepared !== undefined) {
+      this.#prePromised.putBack(this.#plan, last);
+      return this.#caller.resolve(responsesIfPrepared);
+    }
+    if (this.#proposal.changesNothing(prepared)) this.#checkStillDecided(last, prepared);
+    else this.#proposal.decide(prepared);
+  }
+
+  /**
+   * A batch that writes nothing, such as a read or a failed condition, needs no proposal if a majority still has the
+   * last one and has promised nothing since. The digest consists of the accepted and the promised ballot, so a new
+   * promise changes it. The ballot then stays unused, and can serve the next batch.
+   */
+  #checkStillDecided(last: PrePromised, prepared: Prepared): void {
+    const round = registerRound(this.#plan);
+    const onEnd = (): void => {
+      if (round.end !== "met" || digestOf(round.quorum.decided.record) !== last.record.digest)
+        return this.#proposal.decide(prepared);
+      this.#prePromised.putBack(this.#plan, last);
+      this.#caller.resolve(this.#batch.responses(last.record, this.#plan.w));
+    };
+    this.#modules.engine.start(round, onEnd, this);
+  }
+
+  onPrepared(prepared: Prepared): void {
+    const { responsesIfPrepared } = this.#batch;
+    // A value that was found may be undecided, and is cached only after a proposal.
+    if (prepared.isNew !== true || responsesIfPrepared === undefined)
+      return this.#proposal.decide(prepared);
+    this.#prePromised.keepUnused(this.#plan, prepared);
+    this.#caller.resolve(responsesIfPrepared);
+  }
+
+  onDecided(decided: Decided): void {
+    this.#prePromised.keep(this.#plan, decided);
+    const acked = withoutExtra(decided.votes.acked, this.#plan);
+    this.#caller.resolve(this.#batch.responses(decided.record, acked));
+  }
+
+  onPreempted(): void {
+    const { clock, rng } = this.#modules;
+    const pauseMs = Math.min(PAUSE_MS * 2 ** this.#preemptions, PAUSE_MS_MAX);
+    this.#preemptions += 1;
+    const retry = (): void => {
+      if (this.#preemptions === PROPOSALS_MAX) throw this.#proposal.preemptedAgain(PROPOSALS_MAX);
+      this.#proposal.prepare(this.#last);
+    };
+    after(sleep(clock, pauseMs * rng.fraction()), retry, this);
+  }
+
+  reject(error: unknown): void {
+    fail(this.#batch, this.#caller, error);
   }
 
   /**
@@ -106,8 +166,8 @@ export class Proposer {
    *
    * @returns undefined if only the acceptors can tell whether one of the batch's writes was applied before
    */
-  #preparedOf(last: PrePromised, batch: OperationBatch): Prepared | undefined {
-    const history = localHistory(batch, last, this.#modules);
+  #preparedOf(last: PrePromised): Prepared | undefined {
+    const history = localHistory(this.#batch, last, this.#modules);
     if (history === undefined) return undefined;
     const { record, leaseEndsAt, proposerSince } = last;
     return {
@@ -121,17 +181,4 @@ export class Proposer {
       proposerSince,
     };
   }
-}
-
-/**
- * Whether a majority still has the record and has promised nothing since, so that it can be returned without a
- * proposal. The digest consists of the accepted and the promised ballot, so a new promise changes it.
- */
-async function isStillDecided(
-  { digest }: StrongRecord,
-  plan: ForwardPlan,
-  modules: WriteModules,
-): Promise<boolean> {
-  const { quorum, end } = await queryRegister(plan, modules);
-  return end === "met" && digestOf(quorum.decided.record) === digest;
 }

@@ -1,17 +1,20 @@
 import { acceptorsNeeded, withoutExtra } from "../../core/buckets/quorum-sizes.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
-import { RegisterQuorum } from "../../core/quorum/register-quorum.ts";
+import type { RegisterQuorum } from "../../core/quorum/register-quorum.ts";
 import { asRegister } from "../../core/version/record.ts";
 import { isExpired } from "../../core/version/version.ts";
 import { viewOf } from "../../core/version/view.ts";
 import type { ReadResult } from "../../ports/operations.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
-import type { ProtocolModules, ReadOperation, ReadReply } from "../protocol.ts";
+import { after, type Caller } from "../engine/caller.ts";
+import type { ProtocolModules, ReadOperation } from "../protocol.ts";
+import { readFailure } from "../quorum/quorum-read.ts";
+import { LargeRecord } from "../quorum/read-phases.ts";
 import { KeySession } from "../sessions/key-session.ts";
 import type { Target } from "../target.ts";
 import { confirmRegister, type RegisterRead } from "./confirm.ts";
-import { queryRegister, type RegisterPlan } from "./query-register.ts";
+import { registerRound, type RegisterPlan } from "./query-register.ts";
 import { hidesExpiredLease, isWritable } from "../../core/mirror/mirror.ts";
 import { locksKey, mayHideWrite } from "../../core/version/strong/intent.ts";
 import { releaseIfEnded } from "../intents/resolve.ts";
@@ -22,65 +25,91 @@ import { releaseIfEnded } from "../intents/resolve.ts";
  */
 const QUERIES_MAX = 2;
 
+/** Coordinates a read of a `strong` key, which is a Paxos register. */
+export function read(
+  operation: ReadOperation,
+  modules: ProtocolModules,
+  caller: Caller<ReadResult>,
+): void {
+  new StrongRead(operation, modules, caller).query();
+}
+
 /**
- * Coordinates a read of a `strong` key, which is a Paxos register.
+ * A linearizable read. If a majority has accepted the same proposal, it is decided and nothing is written. Otherwise the
+ * key's proposer re-proposes the register's value.
  *
  * If a transaction has staged a write of the key (an intent), it may have committed already. The read then asks the
  * transaction's primary key, which records the outcome. If the transaction has ended, the staged write is applied or
  * dropped, and the key is read once more.
  */
-export async function read(
-  { request, target, deadline }: ReadOperation,
-  modules: ProtocolModules,
-): Promise<ReadResult> {
-  // A strong read needs no session, but a client that sent a session token gets one back.
-  const session = KeySession.of(request, target, modules);
-  const { key, preferenceList, extra, replicas } = target;
-  const plan = { key, preferenceList, extra, w: replicas.w, deadline };
-  let found = await readRegister(plan, target, modules);
-  const intent = asRegister(found.record)?.intents.find(locksKey);
-  const limits = { until: deadline.endsAt, span: deadline.span };
-  // One re-read is enough: this intent is gone by then, so any other belongs to a later transaction, and was placed
-  // during this operation. The version under it was current at that moment, so returning it is linearizable.
-  if (
-    mayHideWrite(intent) &&
-    (await releaseIfEnded(key, intent, limits, modules).catch(throwUnconfirmed)) === "released"
-  )
-    found = await readRegister(plan, target, modules);
-  return resultOf(found, target, session, modules.timestamps);
+class StrongRead {
+  readonly #operation: ReadOperation;
+  readonly #plan: RegisterPlan;
+  readonly #modules: ProtocolModules;
+  readonly #caller: Caller<ReadResult>;
+  /** A strong read needs no session, but a client that sent a session token gets one back. */
+  readonly #session: KeySession | undefined;
+  #isReread = false;
+
+  constructor(operation: ReadOperation, modules: ProtocolModules, caller: Caller<ReadResult>) {
+    const { request, target, deadline } = operation;
+    const { key, preferenceList, extra, replicas } = target;
+    this.#operation = operation;
+    this.#plan = { key, preferenceList, extra, w: replicas.w, deadline };
+    this.#modules = modules;
+    this.#caller = caller;
+    this.#session = KeySession.of(request, target, modules);
+  }
+
+  query(queriesLeft = QUERIES_MAX): void {
+    const plan = this.#plan;
+    const modules = this.#modules;
+    const { smallOnly, target } = this.#operation;
+    const round = registerRound(plan, smallOnly);
+    const onEnd = (): void => {
+      const { end, quorum } = round;
+      const needed = acceptorsNeeded(plan);
+      if (end === "deadline" || quorum.responded < needed)
+        throw readFailure(round, needed, quorum.responded);
+      if (end === "met" && !needsProposal(quorum, target, modules.timestamps)) {
+        const { record, acked } = quorum.decided;
+        return this.#resolveIntent({ record, needed: plan.w, acked: withoutExtra(acked, plan) });
+      }
+      if (smallOnly === true && quorum.lacksRecord) throw new LargeRecord();
+      // Unless the quorum is met, enough replicas responded, but they disagree.
+      if (end !== "met" && queriesLeft > 1) return this.query(queriesLeft - 1);
+      after(confirmRegister(plan, modules), (found) => this.#resolveIntent(found), this.#caller);
+    };
+    modules.engine.start(round, onEnd, this.#caller);
+  }
+
+  /**
+   * One re-read is enough: this intent is gone by then, so any other belongs to a later transaction, and was placed
+   * during this operation. The version under it was current at that moment, so returning it is linearizable.
+   */
+  #resolveIntent(found: RegisterRead): void {
+    const intent = asRegister(found.record)?.intents.find(locksKey);
+    if (!mayHideWrite(intent) || this.#isReread) return this.#respond(found);
+    this.#isReread = true;
+    const { deadline, key } = this.#plan;
+    const limits = { until: deadline.endsAt, span: deadline.span };
+    after(
+      releaseIfEnded(key, intent, limits, this.#modules).catch(throwUnconfirmed),
+      (state) => (state === "released" ? this.query() : this.#respond(found)),
+      this.#caller,
+    );
+  }
+
+  #respond(found: RegisterRead): void {
+    const { target } = this.#operation;
+    this.#caller.resolve(resultOf(found, target, this.#session, this.#modules.timestamps));
+  }
 }
 
 function throwUnconfirmed(error: unknown): never {
   if (!(error instanceof KvError) || error.code === "internal") throw error;
   const detail = `a transaction is writing the key, and its outcome could not be read: ${error.message}`;
   throw new KvError("read-unconfirmed", detail, {}, { cause: error });
-}
-
-/**
- * The result of a read in a batch, from the responses to a round that it shared with other keys.
- *
- * @returns undefined if these responses do not decide it, so that the key needs a read of its own
- */
-export function readFrom(
-  { target }: ReadOperation,
-  replies: readonly ReadReply[],
-  { timestamps }: ProtocolModules,
-): ReadResult | undefined {
-  const { preferenceList, replicas } = target;
-  const quorum = new RegisterQuorum({
-    replicas: preferenceList,
-    needed: acceptorsNeeded(replicas),
-  });
-  for (const { node, response } of replies) quorum.add(node, quorum.classify(response));
-  if (quorum.verdict() !== "met" || needsProposal(quorum, target, timestamps)) return undefined;
-  const { record, acked } = quorum.decided;
-  if (asRegister(record)?.intents.some(mayHideWrite) === true) return undefined;
-  return resultOf(
-    { record, needed: replicas.w, acked: withoutExtra(acked, target) },
-    target,
-    undefined,
-    timestamps,
-  );
 }
 
 function resultOf(
@@ -104,37 +133,6 @@ function resultOf(
     quorum,
     record,
   };
-}
-
-/**
- * A linearizable read of a `strong` key. If a majority has accepted the same proposal, it is decided and nothing is
- * written. Otherwise the key's proposer re-proposes the register's value.
- *
- * @throws KvError `read-unavailable`, `read-timeout`, `read-unconfirmed`
- */
-async function readRegister(
-  plan: RegisterPlan,
-  target: Target,
-  modules: ProtocolModules,
-): Promise<RegisterRead> {
-  for (let queries = 1; queries <= QUERIES_MAX; queries++) {
-    const { quorum, end, failures } = await queryRegister(plan, modules);
-    const { responded } = quorum;
-    const needed = acceptorsNeeded(plan);
-    if (end === "deadline" || responded < needed) {
-      throw new KvError(
-        end === "deadline" ? "read-timeout" : "read-unavailable",
-        `${responded} of ${needed} required replicas responded${failures}`,
-        { needed, acked: responded },
-      );
-    }
-    // Enough replicas responded, but they disagree.
-    if (end !== "met") continue;
-    if (needsProposal(quorum, target, modules.timestamps)) break;
-    const { record, acked } = quorum.decided;
-    return { record, needed: plan.w, acked: withoutExtra(acked, plan) };
-  }
-  return confirmRegister(plan, modules);
 }
 
 /**

@@ -14,7 +14,7 @@ import {
 import { evictedUpToOf } from "../../core/version/strong/increment-window.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { ForwardPlan } from "../rounds/forward-plan.ts";
+import type { ForwardPlan } from "../forwarding/forward-plan.ts";
 
 /**
  * Tells a proposer whether a write of a `strong` key was applied before, if the register does not list its write id.

@@ -1,7 +1,7 @@
 import { isCanonicalId, mayBeUnmarkedRetry } from "../../core/attempts/derived-id.ts";
 import { msOfTimestamp, type HlcTimestamp } from "../../core/hlc.ts";
 import { ttlMsOf, type Version } from "../../core/version/version.ts";
-import type { ForwardPlan } from "../rounds/forward-plan.ts";
+import type { ForwardPlan } from "../forwarding/forward-plan.ts";
 
 // Rebuilds the first response to a `strong` write for its repeat. A register keeps no responses: only each write's
 // timestamp and content hash.

@@ -1,18 +1,12 @@
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Protocol, ProtocolModules } from "../protocol.ts";
-import type { WriteBackPlan } from "../rounds/write-back.ts";
+import type { WriteBackPlan } from "../quorum/read-repair.ts";
 import { confirmRegister } from "./confirm.ts";
-import { read, readFrom } from "./read.ts";
-import { FORWARDING, write } from "./write.ts";
+import { read } from "./read.ts";
+import { write } from "./write.ts";
 
 /** Each key is a linearizable register, updated by CASPaxos. */
-export const STRONG: Protocol = {
-  read,
-  readFrom,
-  write,
-  repair,
-  forwarding: FORWARDING,
-};
+export const STRONG: Protocol = { read, write, repair };
 
 /**
  * Proposes the register's value again, to all replicas. A read would not do: it returns as soon as a majority agrees,

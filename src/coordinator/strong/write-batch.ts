@@ -1,4 +1,4 @@
-import { NOTHING_SEEN } from "../../core/causal/causal-context.ts";
+import { NOTHING_SEEN } from "../../core/causal/vector-clock.ts";
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
@@ -19,9 +19,9 @@ import { isIdLookup, isMet, namesVersion } from "../../core/version/strong/condi
 import { encodeStrong, type StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { WriteEffects } from "../../core/version/update.ts";
 import type { Version } from "../../core/version/version.ts";
-import { versionOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts";
-import type { ForwardPlan } from "../rounds/forward-plan.ts";
-import { writeFailure } from "../rounds/replicate.ts";
+import { versionOf, type AssignedTimestamp } from "../quorum/assign-timestamp.ts";
+import type { ForwardPlan } from "../forwarding/forward-plan.ts";
+import { writeFailure } from "../quorum/replicate.ts";
 import { findEarlierAttempt, lockedOutcome, type Prepared } from "./prepared.ts";
 import { effectsOf, effectivePlan, withKeptTtl } from "./next-version.ts";
 import {

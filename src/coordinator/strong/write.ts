@@ -6,15 +6,11 @@ import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import { etagOf } from "../../core/version/etag.ts";
 import { viewOf } from "../../core/version/view.ts";
 import type { WriteResult } from "../../ports/operations.ts";
-import {
-  writePlanOf,
-  type Forwarding,
-  type ProtocolModules,
-  type WriteOperation,
-} from "../protocol.ts";
-import { withRefuserLast, forward, type ForwardResult } from "../rounds/forward.ts";
-import type { ForwardPlan } from "../rounds/forward-plan.ts";
-import { proposingOrder } from "../rounds/round.ts";
+import { Converting, type Caller } from "../engine/caller.ts";
+import { proposingOrder } from "../engine/replica-order.ts";
+import { Forward, type ForwardResult } from "../forwarding/forward.ts";
+import type { ForwardPlan } from "../forwarding/forward-plan.ts";
+import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
 import { KeySession } from "../sessions/key-session.ts";
 import { assert } from "../../core/assert.ts";
 
@@ -22,30 +18,22 @@ import { assert } from "../../core/assert.ts";
  * Coordinates a write of a `strong` key: forwards it to the key's proposer, which checks the condition and writes in
  * one Paxos proposal, and turns the response into the client's result or error.
  *
- * @throws KvError `write-id-reused` from the proposer, and as {@link forward} and {@link writeResultOf}
+ * Fails with KvError `write-id-reused` from the proposer, and as {@link Forward} and {@link writeResultOf} do.
  */
-export async function write(
+export function write(
   operation: WriteOperation,
   modules: ProtocolModules,
-): Promise<WriteResult> {
+  caller: Caller<WriteResult>,
+): void {
   // Undefined without a client session. Created first, so that an invalid token fails before anything is written.
   const session = KeySession.of(operation.request, operation.target, modules);
-  const requested = forwardPlanOf(operation, modules);
-  // If the write comes from a batch in which a proposer refused it (`refusedBy`), that one is tried last.
-  const order = withRefuserLast(
-    FORWARDING.orderOf(requested, modules),
-    operation.request.refusedBy,
+  const plan = forwardPlanOf(operation, modules);
+  const onDecided = new Converting(caller, (decided: ForwardResult) =>
+    writeResultOf(operation, plan, decided, session),
   );
-  const decided = await forward(requested, order, modules);
-  return writeResultOf(operation, requested, decided, session);
+  const order = proposingOrder(modules.replicas, plan.preferenceList);
+  new Forward(plan, order, modules, onDecided).start();
 }
-
-/** The steps of {@link write}, for a batch, which sends many writes without a session in one message. */
-export const FORWARDING: Forwarding = {
-  planOf: forwardPlanOf,
-  orderOf: ({ preferenceList }, { replicas }) => proposingOrder(replicas, preferenceList),
-  resultOf: (operation, plan, decided) => writeResultOf(operation, plan, decided),
-};
 
 function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): ForwardPlan {
   const { request } = operation;
@@ -56,17 +44,7 @@ function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): For
   // `kv key repair` sends `If-Match: "none"`, which no version matches. The proposer then proposes the current value
   // again, so that stale replicas catch up.
   const action = isRepair(condition) ? "repair" : "write";
-  const plan = writePlanOf(operation, modules);
-  // No object spread here: on Node 20, it took a tenth of the coordinator's time.
-  return Object.assign(plan, {
-    action,
-    context: undefined,
-    condition,
-    mustNotGrow: request.mustNotGrow,
-    // Without `sentAfter`, the replicas keep no write histories yet.
-    mayReforward: plan.sentAfter !== undefined,
-    arrival: request.arrival,
-  } as const);
+  return writePlanOf(operation, modules, { action, condition, context: undefined });
 }
 
 /** @throws KvError `condition-unmet` with the current ETag; `key-not-found` for a touch */

@@ -15,7 +15,7 @@ import {
   releaseCommitted,
 } from "../intents/resolve.ts";
 import { runStep, type StepModules } from "../intents/steps.ts";
-import { KeyLockedError } from "../rounds/forward.ts";
+import { KeyLockedError } from "../forwarding/forward.ts";
 import { keysBeforeLock, lockSecondaries, type LockMode } from "./lock-order.ts";
 import type { AttemptEnd, Participant, TransactionPlan } from "./plan.ts";
 import { hasDistantQuorum, prepareAhead } from "./prepare-ahead.ts";

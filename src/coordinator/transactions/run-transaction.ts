@@ -11,7 +11,7 @@ import type { Setback, Strategies } from "./strategy.ts";
 import { awaitAll, leaveToRecovery, releaseIfEnded } from "../intents/resolve.ts";
 import { runStep, type StepModules } from "../intents/steps.ts";
 import type { ProtocolModules } from "../protocol.ts";
-import { mayBeRetry } from "../rounds/attempt-barrier.ts";
+import { mayBeRetry } from "../retries/attempt-barrier.ts";
 
 /**
  * How long other requests wait for a first attempt's locks before they abort it. This is half of the default timeout,

@@ -3,7 +3,7 @@ import { isFinal } from "../../core/layout/finalisation.ts";
 import { FEATURES } from "../../core/releases/features.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { StepModules } from "../intents/steps.ts";
-import { proposingOrder } from "../rounds/round.ts";
+import { proposingOrder } from "../engine/replica-order.ts";
 import type { Obstacle, Participant } from "./plan.ts";
 
 /** A transaction that writes, and has more keys than this, is wide: locking them one by one would take too long. */

@@ -34,7 +34,7 @@ import type { Quotas } from "../admission/quotas.ts";
 import type { WriteBudget } from "../admission/write-budget.ts";
 import type { Batches } from "../batching/batches.ts";
 import { checkNotDelayed, type ProtocolModules } from "../protocol.ts";
-import type { Deadline } from "../rounds/deadline.ts";
+import type { Deadline } from "../engine/deadline.ts";
 import { targetOf, type Target } from "../target.ts";
 import type { Participant, TransactionPlan } from "./plan.ts";
 import { runTransaction, type RunModules } from "./run-transaction.ts";

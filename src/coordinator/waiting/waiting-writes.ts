@@ -12,7 +12,7 @@ import type { Replicas } from "../../ports/replicas.ts";
 import type { Sequencers } from "../../ports/sequencer.ts";
 import type { Admission } from "../admission/admission.ts";
 import { ConcurrencyLimit, OVERLOAD_RETRY_AFTER_MS } from "../admission/concurrency-limit.ts";
-import { proposingOrder } from "../rounds/round.ts";
+import { proposingOrder } from "../engine/replica-order.ts";
 import { targetOf } from "../target.ts";
 import { TURN_MS } from "./wait-queue.ts";
 import { WAITERS_MAX } from "./wait-queues.ts";

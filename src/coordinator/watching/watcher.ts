@@ -6,7 +6,7 @@ import type { Admission } from "../admission/admission.ts";
 import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
 import type { Watches } from "./watches.ts";
 import { KvError } from "../../core/errors.ts";
-import { Deadline } from "../rounds/deadline.ts";
+import { Deadline } from "../engine/deadline.ts";
 
 /** Polling finds the changes that this node is not notified of: it is no replica of the key, or missed the write. */
 const READ_EVERY_MS = 1_000;

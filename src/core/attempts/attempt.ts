@@ -20,7 +20,7 @@ import { RECENT_MS, type PastWrite } from "../version/recent-writes.ts";
 // 4. An attempt that did its lookup before the retry was stored cannot be called back, so it is made to lose. In a
 //    `strong` bucket, the lookup is valid for one ballot only: the retry's proposal preempts it, and the next round
 //    finds X. In the other modes, the replicas note each attempt that queries them, and the retry neutralises those
-//    attempts before it is acknowledged (`coordinator/rounds/attempt-barrier.ts`).
+//    attempts before it is acknowledged (`coordinator/retries/attempt-barrier.ts`).
 //
 // The invariant has three exceptions:
 //

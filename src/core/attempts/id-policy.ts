@@ -24,7 +24,7 @@ export const ID_CHECK_MS = SETTLE_MS + RECENT_MS + 2 * DELAY_MS_MAX;
 export interface IdPolicy {
   /** The id of a write that no earlier attempt has given one. */
   readonly preferred: "canonicalId" | "verbatimId";
-  /** Another attempt may have the other id, so the key's replicas must be asked (`coordinator/write-id-lookup.ts`). */
+  /** Another attempt may have the other id, so the key's replicas must be asked (`coordinator/retries/write-id-lookup.ts`). */
   readonly mustCheck: boolean;
 }
 

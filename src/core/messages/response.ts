@@ -7,7 +7,7 @@ import {
   type GroupResponse,
 } from "../response.ts";
 import { copyBytes } from "../encoding/bytes.ts";
-import { decodeContext, encodeContext, type CausalContext } from "../causal/causal-context.ts";
+import { decodeContext, encodeContext, type CausalContext } from "../causal/vector-clock.ts";
 import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { RecordKey } from "../record-key.ts";

@@ -7,7 +7,7 @@ import {
   encodeContext,
   NOTHING_SEEN,
   type CausalContext,
-} from "../causal/causal-context.ts";
+} from "../causal/vector-clock.ts";
 import { CHECKSUM_BYTES, hasValidChecksum, writeChecksum } from "../encoding/checksum.ts";
 import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import type { KvError } from "../errors.ts";

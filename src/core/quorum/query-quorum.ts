@@ -1,6 +1,6 @@
 import type { ReplicaResponse } from "../response.ts";
 import { assert } from "../assert.ts";
-import { joinContexts, NOTHING_SEEN, type CausalContext } from "../causal/causal-context.ts";
+import { mergeVectorClocks, NOTHING_SEEN, type CausalContext } from "../causal/vector-clock.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
 import type { TimestampQueryResponse } from "../messages/response.ts";
@@ -25,6 +25,7 @@ export interface Witness {
 export class QueryQuorum {
   readonly #tally: Tally;
   readonly #least: number;
+  readonly #earliestAttemptAt: number;
   readonly #witnesses: Witness[] = [];
   #newest: HlcTimestamp = NO_TIMESTAMP;
   #seen = NOTHING_SEEN;
@@ -32,10 +33,34 @@ export class QueryQuorum {
   #hasWaitedLong = false;
   readonly #responses: TimestampQueryResponse[] = [];
 
-  constructor({ replicas, needed, least = needed }: QuorumSize & { readonly least?: number }) {
-    assert(least >= 1 && least <= needed, `1 <= least <= L, got ${least} of L=${needed}`);
+  /** @param earliestAttemptAt the instant since which the write may have been applied (`earliestAttemptOf`) */
+  constructor(
+    { replicas, needed, least = needed }: QuorumSize & { readonly least?: number },
+    earliestAttemptAt = Number.POSITIVE_INFINITY,
+  ) {
+    assert(least >= 1 && least <= needed, "1 <= least <= L");
+    this.#earliestAttemptAt = earliestAttemptAt;
     this.#tally = new Tally({ replicas, needed });
     this.#least = least;
+  }
+
+  /**
+   * Turns "write id not found" into a refusal if the replica's memory of write ids is too short to prove it. For a first
+   * attempt, it must reach back to when the client sent it, and for a retry 60 s further. If n2 remembers only the last
+   * 20 s, it may have stored an earlier attempt and dropped its id, so it does not count for a retry.
+   */
+  classify(
+    response: ReplicaResponse<TimestampQueryResponse>,
+    now: number,
+  ): ReplicaResponse<TimestampQueryResponse> {
+    if (response.kind !== "ok") return response;
+    const { known: foundWrite, report } = response.value;
+    // Only a query that announces an attempt gets a report on the replica's memory.
+    if (foundWrite !== undefined || report === undefined) return response;
+    // `knownMs` is how far back the replica remembers the key's write ids.
+    return report.knownMs >= now - this.#earliestAttemptAt
+      ? response
+      : { kind: "refused", reason: "short-history" };
   }
 
   add(node: NodeId, response: ReplicaResponse<TimestampQueryResponse>): void {
@@ -44,7 +69,7 @@ export class QueryQuorum {
     const { newest, known, seen, recent } = response.value;
     this.#responses.push(response.value);
     if (newest > this.#newest) this.#newest = newest;
-    if (seen !== undefined) this.#seen = joinContexts(this.#seen, seen);
+    if (seen !== undefined) this.#seen = mergeVectorClocks(this.#seen, seen);
     // Only the coordinator's own replica sends this, so there is nothing to merge.
     if (recent !== undefined) this.#recent = recent;
     if (known !== undefined) this.#witnesses.push({ node, write: known });

@@ -1,5 +1,6 @@
 import type { ReplicaResponse } from "../response.ts";
 import { assert } from "../assert.ts";
+import type { Mode } from "../buckets/bucket.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
 import type { DigestResponse, ReadResponse } from "../messages/response.ts";
@@ -35,6 +36,11 @@ interface Known {
   readonly record: KvRecord | undefined;
 }
 
+/** The cluster GC watermark for a key's records of this mode: replicas remove tombstones up to it, each at its own pace. */
+type WatermarkOf = (key: RecordKey, mode: Mode) => HlcTimestamp;
+
+const noWatermark: WatermarkOf = () => NO_TIMESTAMP;
+
 /**
  * The quorum of an `lww` or `siblings` read. It collects R records, or only their digests, and then tells the caller
  * whether to respond, to fetch the records that differ, or to repair replicas ({@link ReadAction}).
@@ -42,27 +48,13 @@ interface Known {
 export class ReadQuorum {
   readonly #key: RecordKey;
   readonly #tally: Tally;
-  readonly #clusterWatermark: HlcTimestamp;
-  /**
-   * The cluster GC watermark for `siblings` records. It is `NO_TIMESTAMP`, so that none counts as collectable, while
-   * the watermark predates the upgrade that enabled their garbage collection.
-   */
-  readonly #siblingsWatermark: HlcTimestamp;
+  readonly #watermarkOf: WatermarkOf;
   readonly #responses: ReplicaDigest[] = [];
   readonly #known: Known[] = [];
   #clock: HlcTimestamp = NO_TIMESTAMP;
 
-  /**
-   * @param clusterWatermark replicas remove tombstones up to this timestamp, each at its own pace
-   */
-  constructor(
-    key: RecordKey,
-    size: QuorumSize,
-    clusterWatermark = NO_TIMESTAMP,
-    siblingsWatermark = clusterWatermark,
-  ) {
-    this.#siblingsWatermark = siblingsWatermark;
-    this.#clusterWatermark = clusterWatermark;
+  constructor(key: RecordKey, size: QuorumSize, watermarkOf: WatermarkOf = noWatermark) {
+    this.#watermarkOf = watermarkOf;
     this.#key = key;
     this.#tally = new Tally(size);
   }
@@ -111,6 +103,17 @@ export class ReadQuorum {
     return this.#tally.succeeded;
   }
 
+  /** The replicas that have sent a record or a digest. */
+  get responders(): readonly NodeId[] {
+    return this.#responses.map(({ node }) => node);
+  }
+
+  /** The size of the largest record; undefined if the replicas have sent only digests. */
+  get recordBytesMax(): number | undefined {
+    if (this.#known.length === 0) return undefined;
+    return Math.max(...this.#known.map(({ record }) => record?.bytes.length ?? 0));
+  }
+
   /** The highest clock reading among the responding replicas, used to check expiry. */
   get clock(): HlcTimestamp {
     return this.#clock;
@@ -132,7 +135,7 @@ export class ReadQuorum {
     }
     assert(merged !== undefined, "replicas that disagree do not all hold nothing");
     // Replicas collect tombstones at their own pace. If they differ only in that, a repair would put one back.
-    const watermark = merged.mode === "siblings" ? this.#siblingsWatermark : this.#clusterWatermark;
+    const watermark = this.#watermarkOf(this.#key, merged.mode);
     const isAbsentOrCollectable = ({ record }: Known): boolean =>
       record === undefined || isCollectable(record, watermark);
     if (this.#known.every(isAbsentOrCollectable)) return { kind: "respond", record: merged };

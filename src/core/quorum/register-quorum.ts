@@ -24,6 +24,7 @@ export class RegisterQuorum {
   readonly #tally: Tally;
   readonly #groups: Group[] = [];
   #clock: HlcTimestamp = NO_TIMESTAMP;
+  #digests = 0;
   #hasWaitedLong = false;
 
   constructor(size: QuorumSize) {
@@ -43,7 +44,8 @@ export class RegisterQuorum {
     const digest = "digest" in value ? value.digest : digestOf(value.record);
     const group = this.#groupFor(digest);
     group.size += 1;
-    if (!("digest" in value)) group.found ??= value;
+    if ("digest" in value) this.#digests += 1;
+    else group.found ??= value;
     return group === this.#largestGroup ? response : { kind: "refused", reason: "outbid" };
   }
 
@@ -73,6 +75,11 @@ export class RegisterQuorum {
   /** The number of replicas that reported their state. */
   get responded(): number {
     return this.#groups.reduce((sum, { size }) => sum + size, 0);
+  }
+
+  /** Whether a replica has sent a digest in place of its record. At most `needed` − 1 are asked for one. */
+  get lacksRecord(): boolean {
+    return this.#digests >= this.#tally.needed;
   }
 
   /** The highest clock reading among the responding replicas. */

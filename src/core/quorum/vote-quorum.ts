@@ -12,8 +12,7 @@ import type { HistoryReport } from "../attempts/attempt.ts";
  * acceptors report: the newest accepted proposal, the rest of its lease, and the write ids that they know.
  */
 export class VoteQuorum extends WriteQuorum {
-  /** Called whenever `preemptedBy` rises, also after the verdict. */
-  onPreempted: ((ballot: Ballot) => void) | undefined;
+  #onPreempted: ((ballot: Ballot) => void) | undefined;
   #preemptedBy: Ballot = NO_BALLOT;
   #hasWaitedLong = false;
   #newest: StrongRecord | undefined;
@@ -34,9 +33,17 @@ export class VoteQuorum extends WriteQuorum {
     const { promised } = response.value;
     if (promised > this.#preemptedBy) {
       this.#preemptedBy = promised;
-      this.onPreempted?.(promised);
+      this.#onPreempted?.(promised);
     }
     return { kind: "refused", reason: "outbid" };
+  }
+
+  /**
+   * Calls back whenever `preemptedBy` rises, also after the verdict. This is a method because V8 allocates a function
+   * that is assigned to a property in the old generation, where it would keep its whole batch alive.
+   */
+  watchPreemption(onPreempted: (ballot: Ballot) => void): void {
+    this.#onPreempted = onPreempted;
   }
 
   override add(node: NodeId, response: ReplicaResponse<Vote>): void {

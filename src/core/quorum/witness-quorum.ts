@@ -8,7 +8,7 @@ import { Tally, type QuorumSize, type Verdict } from "./tally.ts";
  * The quorum of the last step of a retried `lww` or `siblings` write. Another attempt with the same write id, a rival,
  * may have stalled after its timestamp query phase, and could still overwrite a later write. Each attempt announces its
  * timestamp to the replicas in that phase, so the retry asks them for rivals before it is acknowledged. If there may be
- * one, `coordinator/rounds/attempt-barrier.ts` makes sure that it loses against later writes.
+ * one, `coordinator/retries/attempt-barrier.ts` makes sure that it loses against later writes.
  *
  * Only a witness counts towards the quorum: a replica that has stored the write. A rival that queries it from now on
  * finds the write id and stops, so a witness's report is final.

@@ -1,6 +1,6 @@
 import { ReusedNames } from "../../coordinator/admission/reused-names.ts";
 import { RunningOperations } from "../../coordinator/admission/running-operations.ts";
-import type { Hedging } from "../../coordinator/rounds/hedging.ts";
+import type { Engine } from "../../coordinator/engine/engine.ts";
 import type { CoordinatorModules } from "../../coordinator/coordinator.ts";
 import { ClusterSecret } from "../../core/access/cluster-secret.ts";
 import type { NodeId } from "../../core/ids.ts";
@@ -170,7 +170,7 @@ interface CoordinationRole extends Pick<
     TombstoneGc,
     "highestFence" | "highestWatermark" | "clusterWatermark" | "siblingsLimit"
   >;
-  readonly hedging: Hedging;
+  readonly engine: Engine;
   readonly quotaCounter: MeasureModules["quotaCounter"];
 }
 
@@ -178,7 +178,7 @@ export function createCoordination(
   options: CoordinationOptions,
   { self, buggify, clock, clusterConfig, rng, secret, telemetry }: Environment,
   { guards, membership, running }: ClusterParts,
-  { tombstoneGc, sequencers, replicas, hedging, timestamps, quotaCounter }: CoordinationRole,
+  { tombstoneGc, sequencers, replicas, engine, timestamps, quotaCounter }: CoordinationRole,
 ): Coordination {
   return new Coordination(options, {
     ...guards,
@@ -193,7 +193,7 @@ export function createCoordination(
     rng,
     running,
     secret,
-    hedging,
+    engine,
     timestamps,
     telemetry,
   });

@@ -1,4 +1,5 @@
-import { Hedging, type HedgingOptions } from "../../coordinator/rounds/hedging.ts";
+import { Engine } from "../../coordinator/engine/engine.ts";
+import type { HedgingOptions } from "../../coordinator/engine/hedging.ts";
 import { hex } from "../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import { parseNodeId, type ActorId, type NodeId } from "../../core/ids.ts";
@@ -121,7 +122,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
       // There is no local sequencer.
       sequencers: replicas.sequencers(undefined),
       replicas,
-      hedging: new Hedging(options),
+      engine: new Engine(options, { ...environment, replicas }),
       timestamps,
     });
     const heartbeats = createHeartbeats(options, environment, cluster, watermarks);

@@ -12,7 +12,7 @@ import { PeerSite } from "../maintenance/mirror/peer-site.ts";
 import type { Ownership } from "./ownership.ts";
 import type { Store } from "../replica/store/store.ts";
 import type { TimestampCeiling } from "../replica/store/timestamp-ceiling.ts";
-import type { Hedging } from "../../coordinator/rounds/hedging.ts";
+import type { Engine } from "../../coordinator/engine/engine.ts";
 import type { LocalSequencer } from "../../coordinator/sequencing/local-sequencer.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import { requestPeer } from "../cluster/request-peer.ts";
@@ -28,7 +28,7 @@ interface MemberParts extends CommonParts {
   readonly ownership: Ownership;
   readonly store: Store;
   readonly timestamps: TimestampCeiling;
-  readonly hedging: Hedging;
+  readonly engine: Engine;
   readonly replicas: Replicas;
   readonly sequencer: LocalSequencer;
 }

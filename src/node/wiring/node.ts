@@ -1,7 +1,8 @@
 import { addressText } from "../../core/address.ts";
 import { LocalSequencer } from "../../coordinator/sequencing/local-sequencer.ts";
 import { sequencerWatermark, windowLimitsOf } from "../../coordinator/sequencing/upgrade-rules.ts";
-import { Hedging, type HedgingOptions } from "../../coordinator/rounds/hedging.ts";
+import { Engine } from "../../coordinator/engine/engine.ts";
+import type { HedgingOptions } from "../../coordinator/engine/hedging.ts";
 import { msOfTimestamp, NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { temporaryActorPrefix } from "../../core/layout/finalisation.ts";
@@ -97,7 +98,7 @@ interface RequestParts {
   readonly sequencer: LocalSequencer;
   readonly coordination: Coordination;
   readonly quotaCounter: QuotaCounter;
-  readonly hedging: Hedging;
+  readonly engine: Engine;
 }
 
 /** The parts that change the cluster configuration, run background work and serve peers. */
@@ -343,8 +344,8 @@ function createRequestParts(
   const isInbound = (): boolean => !ownership.inboundTransfers.isFullyInSync;
   const local = { clock, clusterConfig, isInbound, membership, replica, running };
   const replicas = new MemberReplicas(self, local);
-  // The sequencer and the coordinator share one budget of hedged requests.
-  const hedging = new Hedging(options);
+  // The sequencer and the coordinator share their messages, and one budget of hedged requests.
+  const engine = new Engine(options, { buggify, clock, replicas, telemetry });
   const sequencer = new LocalSequencer(options, {
     buggify,
     ...guards,
@@ -362,7 +363,7 @@ function createRequestParts(
     rng,
     running,
     sequencersWith: (own) => replicas.sequencers(own),
-    hedging,
+    engine,
     timestamps,
     telemetry,
     unchangedSince: environment.current.unchangedSince,
@@ -374,7 +375,7 @@ function createRequestParts(
     tombstoneGc,
     sequencers: replicas.sequencers(sequencer),
     replicas,
-    hedging,
+    engine,
     timestamps,
   });
   // Wake the requests that wait for a key to change.
@@ -382,7 +383,7 @@ function createRequestParts(
   store.commits.watch((key) => sequencer.waitQueues.changed(key));
   cluster.configManager.watch(() => sequencer.waitQueues.refreshAll());
   cluster.configManager.watch(() => quotaCounter.onConfig());
-  return { replica, replicas, sequencer, coordination, quotaCounter, hedging };
+  return { replica, replicas, sequencer, coordination, quotaCounter, engine };
 }
 
 /**

@@ -117,7 +117,6 @@ export const MINIMUMS_PER_1000_SEEDS: ReadonlyMap<string, number> = new Map([
   ["runs with batches and a membership change", 20],
   ["a batch was retried with the same write ids", 230],
   ["only some items of a batch failed", 250],
-  ["a key dropped to the single path", 470],
   ["a replica served a group's read while partitions moved", 370],
   ["a replica served a group's write while partitions moved", 180],
   ["a replica served a group's forward", 40],

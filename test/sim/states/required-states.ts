@@ -116,7 +116,6 @@ const REQUIRED_OF_BATCHES: readonly string[] = [
   "a batch was retried with the same write ids",
   "only some items of a batch failed",
   "a key finished in its group",
-  "a key dropped to the single path",
   "a group had one key twice",
   "a coordinator-only node ran a group",
   "a replica served a group's read",

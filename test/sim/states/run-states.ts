@@ -81,7 +81,7 @@ export function countStates(
     }
   }
   sometimes.note("a key finished in its group", telemetry.count("batchItems", "grouped"));
-  sometimes.note("a key dropped to the single path", telemetry.count("batchItems", "dropped"));
+  sometimes.note("a large value left its group", telemetry.count("batchItems", "dropped"));
   for (const round of ["read", "learn", "write", "promise", "accept"]) {
     sometimes.note(
       `a single request shared its ${round} round`,

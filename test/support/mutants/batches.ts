@@ -1,13 +1,13 @@
 import type { Mutant } from "./mutant.ts";
 
-/** Mutants of the rounds that the keys of a batch share. */
+/** Mutants of the messages that keys share. */
 export const BATCHES: Readonly<Record<string, Mutant>> = {
   "group-write-counts-messages": {
     breaks: "a replica's response acknowledges every key of a group, even those that it refused",
-    file: "src/coordinator/rounds/shared-rounds",
-    find: "const keyResponse = responseAt(response, at);",
+    file: "src/coordinator/engine/fan-out",
+    find: "const own = responseAt(response, at);",
     replace:
-      "const keyResponse = response.kind === 'ok' && this.#round.name === 'write' ? { kind: 'ok', value: 'applied' } : responseAt(response, at);",
+      "const own = response.kind === 'ok' && this.phase.name === 'write' ? { kind: 'ok', value: 'applied' } : responseAt(response, at);",
   },
   "group-read-skips-repair": {
     breaks: "a key of a group whose digests differ is returned without repair",
@@ -15,27 +15,27 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
     first: 2,
     workload: "batches",
     checkers: ["regular", "monotonic-reads"],
-    file: "src/coordinator/sessions/client-read",
-    find: 'if (action?.kind !== "respond")',
+    file: "src/core/quorum/read-quorum",
+    find: "finalAction() {",
     replace:
-      "if (action?.kind === 'fetch') action = { kind: 'respond', record: replies.find(({ response }) => response.value?.record)?.response.value.record }; if (action?.kind !== 'respond')",
+      "finalAction() { if (this.isGrouped && this.#known[0]) return { kind: 'respond', record: this.#known[0].record };",
     also: [
       {
-        file: "src/coordinator/sessions/client-read",
-        find: "const action =",
-        replace: "let action =",
+        file: "src/coordinator/quorum/quorum-read",
+        find: "const first = readsNeeded(plan);",
+        replace: "const first = readsNeeded(plan); quorum.isGrouped = plan.smallOnly;",
       },
     ],
   },
   "shared-read-reuses-result": {
-    breaks: "a single read shares the result of a read that began before it arrived",
+    breaks: "a single read shares the response to a read that began before it arrived",
     seeds: 20,
     workload: "bursts",
     checkers: ["regular", "monotonic-reads"],
-    file: "src/coordinator/batching/shared-reads",
-    find: "protocol.readFrom(operation, replies, modules)",
+    file: "src/coordinator/engine/fan-out",
+    find: "const own = responseAt(response, at);",
     replace:
-      "((this.results ??= {})[key.join()] ??= protocol.readFrom(operation, replies, modules))",
+      "const own = this.phase.name === 'read' && round.deadline.batch === undefined ? ((this.#scheduler.responses ??= {})[[message.node, message.isDigest, round.item].join()] ??= responseAt(response, at)) : responseAt(response, at);",
   },
   "group-ignores-known-write": {
     breaks: "a retried write of a group is applied again although a replica knows its write id",
@@ -43,9 +43,9 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
     first: 3,
     workload: "batches",
     checkers: ["one-effect"],
-    file: "src/coordinator/batching/write-group",
-    find: "query.witnesses.length > 0",
-    replace: "false",
+    file: "src/coordinator/lww/write",
+    find: "if (witnesses.length > 0)",
+    replace: "if (witnesses.length > 0 && this.#plan.deadline.batch === undefined)",
   },
   "group-shares-first-timestamp": {
     breaks: "every key of a group is ordered after the newest timestamp of the first key",
@@ -53,9 +53,9 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
     first: 2,
     workload: "batches",
     checkers: ["write-order", "regular"],
-    file: "src/coordinator/batching/write-group",
+    file: "src/coordinator/lww/write",
     find: "recordAbove(plan, query, assigned)",
     replace:
-      "recordAbove(plan, { newest: queried[0].query.newest, recent: query.recent }, assigned)",
+      "recordAbove(plan, { newest: (plan.deadline.newest ??= query.newest), recent: query.recent }, assigned)",
   },
 };

@@ -79,9 +79,9 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
         replace: '"prompt"',
       },
       {
-        file: "src/coordinator/rounds/replica-selector",
-        find: "covered < this.#unanswered().length;",
-        replace: "false;",
+        file: "src/coordinator/engine/round",
+        find: "covered >= unanswered.length",
+        replace: "true",
       },
     ],
   },

@@ -8,9 +8,9 @@ export const MIRRORS: Readonly<Record<string, Mutant>> = {
     workload: "mirrors",
     checkers: ["original-timestamps"],
     file: "src/coordinator/mirror/record-writer",
-    find: "writes.push({ key, record,",
+    find: "const replicated = { record,",
     replace:
-      "writes.push({ key, record: encodeRecord(key, { ...record.version, timestamp: timestampOfMs(this.#modules.clock.wallMs()) }, record.recent),",
+      "const replicated = { record: encodeRecord(key, { ...record.version, timestamp: timestampOfMs(this.#modules.clock.wallMs()) }, record.recent),",
     also: [
       {
         file: "src/coordinator/mirror/record-writer",

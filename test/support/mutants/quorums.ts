@@ -7,8 +7,9 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     seeds: 50,
     checkers: ["write-order", "regular"],
     file: "src/coordinator/lww/write",
-    find: "let query = await (sharedQuery ?? queryTimestamp(plan, order, attempt, modules));",
-    replace: "let query = { newest: 0, recent: new Uint8Array(0), witnesses: [] };",
+    find: "const round = queryRound(plan, this.#attempt);",
+    replace:
+      "return this.#fixTimestamp({ newest: 0, recent: new Uint8Array(0), witnesses: [] }, assigned); const round = undefined;",
   },
   "query-quorum-of-one": {
     breaks: "the timestamp query phase uses one replica, which may have missed the newest write",
@@ -44,10 +45,10 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
   "hedge-counts-one-node-twice": {
     breaks: "a hedged request goes to the unresponsive replica again, which then counts twice",
     checkers: ["regular", "monotonic-reads"],
-    file: "src/coordinator/rounds/round",
-    find: "this.#modules.replicas.of(request.node)",
+    file: "src/coordinator/engine/fan-out",
+    find: "replica: replicas.of(node),",
     replace:
-      "this.#modules.replicas.of((request.reason === 'hedged' ? this.#selector.requests.find(({ tookMs, failure }) => tookMs === undefined && failure === undefined) : request).node)",
+      "replica: replicas.of(reason === 'hedged' ? round.requests.find((it) => !hasResponded(it)).node : node),",
   },
   "suspect-peers-shrink-quorum": {
     breaks:
@@ -55,10 +56,10 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     seeds: 50,
     first: 4,
     checkers: ["regular", "monotonic-reads"],
-    file: "src/coordinator/rounds/quorum-read",
-    find: "const order = queryOrder(modules.replicas, plan.preferenceList);",
+    file: "src/coordinator/quorum/quorum-read",
+    find: "export function startRead(plan, modules, caller) {",
     replace:
-      "const all = queryOrder(modules.replicas, plan.preferenceList); const near = all.filter((node) => node === modules.replicas.self || modules.replicas.isPrompt(node)); const order = near.length === 0 ? all : near; plan = { ...plan, r: Math.min(plan.r, order.length) };",
+      "export function startRead(plan, modules, caller) { const near = plan.preferenceList.filter((node) => modules.replicas.isPrompt(node)); const order = near.length === 0 ? plan.preferenceList : near; plan = { ...plan, r: Math.min(plan.r, order.length) };",
   },
   "digests-always-agree": {
     breaks: "a digest says only that there is a record, so a read returns the first one",
@@ -99,37 +100,37 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     seeds: 100,
     first: 10,
     checkers: ["monotonic-reads"],
-    file: "src/coordinator/rounds/quorum-read",
+    file: "src/coordinator/quorum/quorum-read",
     find: "await writeBack(plan, action, modules);",
     replace: "void 0;",
   },
   "write-back-waits-for-one": {
     breaks: "a read returns once a single replica stores the newest version",
     checkers: ["monotonic-reads", "directed"],
-    file: "src/coordinator/rounds/write-back",
+    file: "src/coordinator/quorum/read-repair",
     find: "const needed = holdersNeeded(sizesOf(plan));",
     replace: "const needed = 1;",
   },
   "repair-quorum-not-enlarged": {
     breaks: "read repair uses the normal quorum size while a partition moves",
     checkers: ["monotonic-reads"],
-    file: "src/coordinator/rounds/write-back",
+    file: "src/coordinator/quorum/read-repair",
     find: "const needed = holdersNeeded(sizesOf(plan));",
     replace: "const needed = holdersNeeded(sizesOf(plan)) - plan.extra;",
   },
   "write-quorum-not-enlarged": {
     breaks: "a write uses the normal quorum size while a partition moves",
     checkers: ["regular"],
-    file: "src/coordinator/rounds/replicate",
+    file: "src/coordinator/quorum/replicate",
     find: "needed: writesNeeded(plan) })",
     replace: "needed: plan.w })",
   },
   "read-quorum-not-enlarged": {
     breaks: "a read uses the normal quorum size while a partition moves",
     checkers: ["regular"],
-    file: "src/coordinator/rounds/quorum-read",
-    find: 'needed: r }, modules.clusterWatermark(key), modules.clusterWatermark(key, "siblings"));\n    if (plan.replies',
-    replace: "needed: plan.r }, modules.clusterWatermark(key));\n    if (plan.replies",
+    file: "src/coordinator/quorum/quorum-read",
+    find: "needed: readsNeeded(plan) }",
+    replace: "needed: plan.r }",
   },
   "unknown-as-not-applied": {
     breaks: "a write of unknown outcome is reported as not applied",
@@ -151,7 +152,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
         replace: "if (false)",
       },
       {
-        file: "src/coordinator/rounds/round",
+        file: "src/coordinator/engine/round",
         find: 'now > until ? "deadline" : verdict',
         replace: "verdict",
       },
@@ -171,14 +172,14 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     seeds: 200,
     first: 33,
     checkers: ["regular", "durability", "write-order"],
-    file: "src/coordinator/rounds/known-write",
-    find: 'const acked = await replicate(asRetry, order, { record, timestamp, purpose: "repair" }, modules);',
+    file: "src/coordinator/retries/known-write",
+    find: 'const acked = await replicate(asRetry, { record, timestamp, purpose: "repair" }, modules);',
     replace: "const acked = plan.w;",
   },
   "reused-write-id-accepted": {
     breaks:
       "a write id that was used for other content is acknowledged as if it were the same write",
-    file: "src/coordinator/rounds/known-write",
+    file: "src/coordinator/retries/known-write",
     find: "const same = witnesses.filter(hasSameContent);",
     replace: "const same = witnesses;",
   },

@@ -36,7 +36,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/strong/proposal",
     find: "const next = (applied ?? found).registerValue;",
     replace:
-      "const next = (applied ?? found).registerValue; if (applied === undefined) return { votes: new VoteQuorum({ replicas: this.#plan.preferenceList, needed: 1 }), record: encodeStrong(key, { promised: prepared.ballot, accepted: prepared.ballot, registerValue: next, window: prepared.window, intents: prepared.intents }) };",
+      "const next = (applied ?? found).registerValue; if (applied === undefined) return this.#owner.onDecided({ votes: new VoteQuorum({ replicas: this.#plan.preferenceList, needed: 1 }), record: encodeStrong(this.#plan.key, { promised: prepared.ballot, accepted: prepared.ballot, registerValue: next, window: prepared.window, intents: prepared.intents }) });",
   },
   "condition-not-atomic": {
     breaks: "a condition is checked by a separate read before the write, not atomically",
@@ -45,9 +45,9 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     mode: "strong",
     checkers: ["linearizable-register"],
     file: "src/coordinator/strong/write",
-    find: "const decided = await forward(requested, order, modules);",
+    find: "new Forward(plan, order, modules, onDecided).start();",
     replace:
-      'const { ifMatch, ifNoneMatch } = requested.condition ?? {}; let decided = await forward({ ...requested, action: "read" }, order, modules); const found = decided.kind === "unmet" ? viewOf(decided.record, NO_TIMESTAMP).version : undefined; const etag = found?.content === undefined ? undefined : etagOf(found); const isMet = (ifMatch?.includes(etag) ?? true) && (ifNoneMatch === undefined || etag === undefined); if (decided.kind === "unmet" && isMet) decided = await forward({ ...requested, condition: undefined }, order, modules);',
+      'const { ifMatch, ifNoneMatch } = plan.condition ?? {}; new Forward({ ...plan, action: "read" }, order, modules, { reject: (error) => caller.reject(error), resolve: (decided) => { const found = decided.kind === "unmet" ? viewOf(decided.record, NO_TIMESTAMP).version : undefined; const etag = found?.content === undefined ? undefined : etagOf(found); const isMet = (ifMatch?.includes(etag) ?? true) && (ifNoneMatch === undefined || etag === undefined); if (decided.kind === "unmet" && isMet) new Forward({ ...plan, condition: undefined }, order, modules, onDecided).start(); else onDecided.resolve(decided); } }).start();',
   },
   "wiped-replica-votes": {
     breaks: "a replica votes although it may have lost its promises and accepted values",
@@ -100,8 +100,9 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     mode: "strong",
     workload: "batches",
     checkers: ["linearizable-register", "durability"],
-    file: "src/coordinator/strong/vote-rounds",
-    find: "responseAt(votes, at)",
-    replace: "responseAt(votes, 0)",
+    file: "src/coordinator/engine/fan-out",
+    find: "const own = responseAt(response, at);",
+    replace:
+      "const own = responseAt(response, ['promise', 'accept'].includes(this.phase.name) ? 0 : at);",
   },
 };

@@ -86,8 +86,8 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   "intent-on-absent-key-unseen": {
     breaks: "a read of a key that was never written ignores its intent",
     file: "src/coordinator/strong/read",
-    find: "if (mayHideWrite(intent) &&",
-    replace: "if (found.record?.registerValue && mayHideWrite(intent) &&",
+    find: "if (!mayHideWrite(intent) ||",
+    replace: "if (!found.record?.registerValue || !mayHideWrite(intent) ||",
   },
   "atomic-read-reads-once": {
     ...WITHOUT_SECOND_PASS,

@@ -14,7 +14,7 @@ import { locksKey, withoutStaged } from "../../../core/version/strong/intent.ts"
 import type { StrongRecord } from "../../../core/version/strong/strong-record.ts";
 import type { Version } from "../../../core/version/version.ts";
 import type { SequencerPlan } from "../../key-sequencer.ts";
-import type { AssignedTimestamp } from "../../rounds/assign-timestamp.ts";
+import type { AssignedTimestamp } from "../../quorum/assign-timestamp.ts";
 import {
   failureOf,
   type Applied,

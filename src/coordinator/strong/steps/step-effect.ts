@@ -26,7 +26,7 @@ import {
 import type { Intent, PendingIntent, Ticket } from "../../../core/version/strong/intent.ts";
 import type { Version } from "../../../core/version/version.ts";
 import { writeIdHash } from "../../../core/version/write-identity.ts";
-import { versionOf, type AssignedTimestamp } from "../../rounds/assign-timestamp.ts";
+import { versionOf, type AssignedTimestamp } from "../../quorum/assign-timestamp.ts";
 import type { SequencerPlan } from "../../key-sequencer.ts";
 import { committedVersion, withKeptTtl } from "../next-version.ts";
 import type { Applied, BatchModules } from "../operation-batch.ts";

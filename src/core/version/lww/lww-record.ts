@@ -1,4 +1,4 @@
-import { ACTOR_BYTES, readActor } from "../../causal/causal-context.ts";
+import { ACTOR_BYTES, readActor } from "../../causal/vector-clock.ts";
 import { CHECKSUM_BYTES, writeChecksum } from "../../encoding/checksum.ts";
 import { ByteReader, ByteWriter, NewerFormatError, u64At } from "../../encoding/codec.ts";
 import type { HlcTimestamp } from "../../hlc.ts";

@@ -1,4 +1,4 @@
-import { NOTHING_SEEN, type CausalContext } from "../../causal/causal-context.ts";
+import { NOTHING_SEEN, type CausalContext } from "../../causal/vector-clock.ts";
 import { newestOf, type ActorEntry, type SiblingsRecord } from "./siblings-record.ts";
 import { isSubActor } from "./sub-actors.ts";
 

@@ -1,4 +1,4 @@
-import { CONTEXT_ENTRY_BYTES, readActor, type CausalContext } from "../../causal/causal-context.ts";
+import { CONTEXT_ENTRY_BYTES, readActor, type CausalContext } from "../../causal/vector-clock.ts";
 import { latin1Text } from "../../encoding/bytes.ts";
 import { CHECKSUM_BYTES, checksumOf, writeChecksum } from "../../encoding/checksum.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../../encoding/codec.ts";

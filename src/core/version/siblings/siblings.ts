@@ -1,6 +1,6 @@
 import { assert } from "../../assert.ts";
 import { compareBytes } from "../../encoding/bytes.ts";
-import { filterContext, type CausalContext } from "../../causal/causal-context.ts";
+import { filterContext, type CausalContext } from "../../causal/vector-clock.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";

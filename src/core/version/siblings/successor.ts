@@ -1,4 +1,4 @@
-import { filterContext, joinContexts, type CausalContext } from "../../causal/causal-context.ts";
+import { filterContext, mergeVectorClocks, type CausalContext } from "../../causal/vector-clock.ts";
 import { KvError } from "../../errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { ActorId, WriteId } from "../../ids.ts";
@@ -185,7 +185,7 @@ export function contextAfterWrite(
   const isAlone = only?.timestamp === timestamp && others.length === 0;
   const knowsOlder = knowsSuperseded(write, before, actor);
   const seen = reportedPart(context, record);
-  return isAlone && knowsOlder ? joinContexts(seen, new Map([[actor, timestamp]])) : seen;
+  return isAlone && knowsOlder ? mergeVectorClocks(seen, new Map([[actor, timestamp]])) : seen;
 }
 
 /**

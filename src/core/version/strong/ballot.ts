@@ -1,5 +1,5 @@
 import { hex, latin1 } from "../../encoding/bytes.ts";
-import { ACTOR_BYTES } from "../../causal/causal-context.ts";
+import { ACTOR_BYTES } from "../../causal/vector-clock.ts";
 import { ByteReader, ByteWriter } from "../../encoding/codec.ts";
 import type { HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";

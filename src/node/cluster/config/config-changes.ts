@@ -1,4 +1,4 @@
-import { Deadline } from "../../../coordinator/rounds/deadline.ts";
+import { Deadline } from "../../../coordinator/engine/deadline.ts";
 import { reasonText, type ReplicaResponse } from "../../../core/response.ts";
 import { hasCode, KvError } from "../../../core/errors.ts";
 import type { NodeId } from "../../../core/ids.ts";

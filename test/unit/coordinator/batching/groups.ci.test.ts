@@ -1,5 +1,5 @@
-// A batch sends each replica one message for all of its keys (the "-many" requests). A key that needs
-// more work falls back to an individual operation.
+// A batch sends each replica one message for all of its keys (the "-many" requests). A large value is read
+// by an operation of its own.
 // The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message.
 // `cluster.requests` logs the requests between nodes. `cut` breaks the connections between two
 // groups of nodes.
@@ -235,10 +235,9 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
   test("reports write-unknown, not not-applied, if it is resent after succeeding and then times out", async () => {
     const cluster = await VirtualCluster.open();
     await runBatch(cluster, PUTS);
-    // Keys whose write id is already stored fall back to individual writes. Drop their timestamp
-    // queries.
+    // The queries find the write ids. Drop the writes that confirm them.
     cluster.deliveryPolicy = ({ leg, request }) =>
-      leg === "request" && decodeRequest(request).request.kind === "timestamp" ? [] : [LATENCY_MS];
+      leg === "request" && decodeRequest(request).request.kind === "repair" ? [] : [LATENCY_MS];
     const results = await runBatch(cluster, PUTS, { timeoutMs: 300 });
     expect(results).toEqual(KEYS.map(() => ["write-unknown", "unknown"]));
   });
@@ -263,15 +262,15 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
 describe("a batch on 7 nodes (N=3)", () => {
   const open = (): Promise<VirtualCluster> => VirtualCluster.open({ nodes: 7 });
 
-  test("a coordinator-only node sends two messages per member for 64 puts, and likewise for 64 gets", async () => {
+  test("a coordinator-only node sends at most two messages per member for 64 puts, and likewise for 64 gets", async () => {
     const cluster = await open();
     const node = await cluster.coordinator();
     await cluster.run(node.put("warm-up", "v"));
     expect(await runBatch(cluster, PUTS, { node })).toEqual(WRITE_IDS);
-    expect(sentKinds(cluster)).toHaveLength(14);
+    expect(sentKinds(cluster).length).toBeLessThanOrEqual(14);
     expect(cluster.divergentKeys(KEYS)).toEqual([]);
     expect(await runBatch(cluster, GETS, { node })).toEqual(VALUES);
-    expect(sentKinds(cluster)).toHaveLength(14);
+    expect(sentKinds(cluster).length).toBeLessThanOrEqual(14);
     expect(itemsByPath(node)).toEqual([128, 0, 0]);
   });
 

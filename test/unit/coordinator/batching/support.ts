@@ -1,15 +1,18 @@
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
-import type { ReadItem, WriteItem } from "../../../../src/coordinator/batching/plan.ts";
-import type { BatchResult } from "../../../../src/ports/operations.ts";
+import type { BatchItem, BatchResult } from "../../../../src/ports/operations.ts";
 import { valueOf, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
 
-export function get(key: string): ReadItem {
+export function get(key: string): Extract<BatchItem, { kind: "read" }> {
   return { kind: "read", bucket: DEFAULT_BUCKET, key: parseKey(utf8(key)), r: undefined };
 }
 
-export function put(key: string, value: string | Uint8Array, writeId?: string): WriteItem {
+export function put(
+  key: string,
+  value: string | Uint8Array,
+  writeId?: string,
+): Extract<BatchItem, { kind: "write" }> {
   const bytes = typeof value === "string" ? utf8(value) : value;
   return {
     kind: "write",

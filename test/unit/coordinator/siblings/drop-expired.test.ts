@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { Deadline } from "../../../../src/coordinator/rounds/deadline.ts";
+import { Deadline } from "../../../../src/coordinator/engine/deadline.ts";
 import { dropExpired } from "../../../../src/coordinator/siblings/siblings.ts";
 import { EMPTY_BYTES, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../../../src/core/hlc.ts";

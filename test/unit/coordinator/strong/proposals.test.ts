@@ -2,9 +2,10 @@
 // preempted write whose id may have been evicted must fail as unknown instead of being applied twice.
 
 import { describe, expect, test } from "vitest";
-import { Deadline } from "../../../../src/coordinator/rounds/deadline.ts";
-import type { ForwardPlan } from "../../../../src/coordinator/rounds/forward-plan.ts";
-import { Hedging } from "../../../../src/coordinator/rounds/hedging.ts";
+import { Deadline } from "../../../../src/coordinator/engine/deadline.ts";
+import type { ForwardPlan } from "../../../../src/coordinator/forwarding/forward-plan.ts";
+import { promised } from "../../../../src/coordinator/engine/caller.ts";
+import { Engine } from "../../../../src/coordinator/engine/engine.ts";
 import { Proposer, type ProposerModules } from "../../../../src/coordinator/strong/proposer.ts";
 import { WriteBatch } from "../../../../src/coordinator/strong/write-batch.ts";
 import type { SequencerResponse } from "../../../../src/core/messages/sequencer.ts";
@@ -140,7 +141,10 @@ class ProposerFixture implements Replicas {
     unchangedSince: () => this.configVersion,
     buggify: NEVER,
     clock: this.#clock,
-    hedging: new Hedging({ spareDelayMs: 50, spareDelayMinMs: 5 }),
+    engine: new Engine(
+      { spareDelayMs: 50, spareDelayMinMs: 5 },
+      { buggify: NEVER, clock: this.#clock, replicas: this, telemetry: new RecordingTelemetry() },
+    ),
     replicas: this,
     rng: new SeededRng(1),
     timestamps: {
@@ -244,7 +248,11 @@ class ProposerFixture implements Replicas {
       condition,
     };
     const batch = new WriteBatch([plan], this.#modules);
-    const [response] = await this.time.settled(this.#proposer.propose(plan, batch));
+    const [response] = await this.time.settled(
+      promised<readonly SequencerResponse[]>((caller) =>
+        this.#proposer.propose(plan, batch, caller),
+      ),
+    );
     if (response === undefined) throw new Error("the write has no response");
     if (response.kind === "failed") throw response.error;
     return response;

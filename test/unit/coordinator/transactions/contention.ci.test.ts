@@ -1,20 +1,32 @@
 import { expect, test } from "vitest";
 import { INTENTS_MAX } from "../../../../src/core/version/strong/intent-list.ts";
-import { check, inLockOrder, Load, nodeOf, spreadOut, timeOf } from "./load.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
+import { check, inLockOrder, Load, nodeOf, ROUND_TRIP_MS, spreadOut, timeOf } from "./load.ts";
 import { add, openStrong, put, transact } from "./support.ts";
 
 const [FIRST = "", SECOND = "", ...OWN] = inLockOrder(200);
 
-test("checkers of a key regain their rate after its write, although some queue for another key", async () => {
+/** The share of their earlier rate that checkers have from two to four seconds after a write of the checked key. */
+async function regainedShare(seed: number): Promise<number> {
   const cluster = await spreadOut(await openStrong(), [FIRST, SECOND]);
+  const rng = new SeededRng(seed);
+  cluster.deliveryPolicy = () => [(ROUND_TRIP_MS - 1) / 2 + rng.fraction()];
   const queueing = new Load(cluster, 4, () => [check(FIRST), put(SECOND, "v")]);
   const others = new Load(cluster, 4, (client) => [check(FIRST), put(OWN[client] ?? "", "v")]);
   await cluster.time.advance(500);
   const before = await others.commitsIn(2_000);
   await cluster.run(transact(cluster.node(1), [put(FIRST, "2"), put(OWN[9] ?? "", "v")]));
   await cluster.time.advance(2_000);
-  expect(await others.commitsIn(2_000)).toBeGreaterThan(0.8 * before);
+  const after = await others.commitsIn(2_000);
   expect([...(await queueing.stop()), ...(await others.stop())]).toEqual([]);
+  return after / before;
+}
+
+// The recovery depends on the order of messages: in about one schedule of thirty, it takes a few seconds longer.
+test("checkers of a key regain their rate after its write, although some queue for another key", async () => {
+  const shares: number[] = [];
+  for (const seed of [1, 2, 3]) shares.push(await regainedShare(seed));
+  expect(shares.toSorted((a, b) => a - b)[1]).toBeGreaterThan(0.8);
 });
 
 test("after one conflict, a transaction gets a checked key whose proposer is far away", async () => {

@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { NOTHING_SEEN, type CausalContext } from "../../../../src/core/causal/causal-context.ts";
+import { NOTHING_SEEN, type CausalContext } from "../../../../src/core/causal/vector-clock.ts";
 import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";

@@ -6,7 +6,7 @@ import { describe, expect, test } from "vitest";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-properties.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { NOTHING_SEEN, type CausalContext } from "../../../../src/core/causal/causal-context.ts";
+import { NOTHING_SEEN, type CausalContext } from "../../../../src/core/causal/vector-clock.ts";
 import {
   explain,
   type Responses,

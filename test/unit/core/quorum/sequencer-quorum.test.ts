@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";
-import { NOTHING_SEEN } from "../../../../src/core/causal/causal-context.ts";
+import { NOTHING_SEEN } from "../../../../src/core/causal/vector-clock.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import type { SequencerResponse } from "../../../../src/core/messages/sequencer.ts";

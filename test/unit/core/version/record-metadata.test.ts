@@ -4,7 +4,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EMPTY_BYTES, hex, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { NOTHING_SEEN } from "../../../../src/core/causal/causal-context.ts";
+import { NOTHING_SEEN } from "../../../../src/core/causal/vector-clock.ts";
 import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";

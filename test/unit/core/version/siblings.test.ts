@@ -5,7 +5,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { equalBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { NOTHING_SEEN, type CausalContext } from "../../../../src/core/causal/causal-context.ts";
+import { NOTHING_SEEN, type CausalContext } from "../../../../src/core/causal/vector-clock.ts";
 import { ByteWriter } from "../../../../src/core/encoding/codec.ts";
 import { crc32 } from "../../../../src/core/encoding/hash.ts";
 import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";

@@ -1,4 +1,4 @@
-import { NOTHING_SEEN, type CausalContext } from "../../../../src/core/causal/causal-context.ts";
+import { NOTHING_SEEN, type CausalContext } from "../../../../src/core/causal/vector-clock.ts";
 import { EMPTY_BYTES } from "../../../../src/core/encoding/bytes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, type ActorId, type WriteId } from "../../../../src/core/ids.ts";

@@ -1,0 +1,71 @@
+import type { BucketName } from "../../core/ids.ts";
+import { BATCH_ITEMS_MAX, GROUP_BYTES_MAX } from "../../core/limits/batch-limits.ts";
+import { bucketOfRecordKey, isInBucket } from "../../core/record-key.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type { Deadline } from "./deadline.ts";
+import type { Phase } from "./phase.ts";
+import type { Round } from "./round.ts";
+
+/** A round gives up at most this share of its timeout to share messages, whose deadline is the earliest of all. */
+const SLACK_SHARE = 1 / 16;
+/** The limit on that time for a single request. It is about one busy turn of the event loop. */
+const SINGLE_SLACK_MS_MAX = 10;
+
+/**
+ * The rounds of one phase that wait to be sent together. It takes only those that cannot harm each other:
+ *
+ * - They are of one bucket, because a replica refuses a whole message if one of its buckets has been removed.
+ * - Their deadlines are close, because a message has one.
+ * - They are all of one batch, or all of single requests. A replica responds when it has served every key of a message,
+ *   so one slow disk read delays them all. Overdue reads of single requests are therefore repeated (`FanOut`).
+ * - At most one request is traced, because a message has one trace context.
+ */
+export class Outbox<I, T> {
+  readonly phase: Phase<I, T>;
+  readonly rounds: Round<I, T>[];
+  readonly batch: Deadline["batch"];
+  /** The earliest of the rounds' deadlines, which applies to all. */
+  deadline: Instant;
+  bytes: number;
+  /** The deadline of the traced request, if there is one. */
+  traced: Deadline | undefined;
+  readonly #bucket: BucketName | undefined;
+  /** No round accepts an earlier deadline than this. */
+  #deadlineMin: Instant;
+
+  constructor(round: Round<I, T>) {
+    const { bytes, deadline, phase, sharedKey } = round;
+    this.phase = phase;
+    this.rounds = [round];
+    this.batch = deadline.batch;
+    this.deadline = deadline.dueAt;
+    this.bytes = bytes;
+    this.traced = deadline.span === undefined ? undefined : deadline;
+    this.#bucket = sharedKey && bucketOfRecordKey(sharedKey);
+    this.#deadlineMin = earliestFor(deadline);
+  }
+
+  /** @returns false if the round does not fit */
+  add(round: Round<I, T>): boolean {
+    const { bytes, deadline, phase, sharedKey } = round;
+    if (phase !== this.phase || sharedKey === undefined || this.#bucket === undefined) return false;
+    if (this.rounds.length === BATCH_ITEMS_MAX || this.bytes + bytes > GROUP_BYTES_MAX)
+      return false;
+    if (deadline.batch !== this.batch) return false;
+    if (deadline.span !== undefined && (this.traced ?? deadline) !== deadline) return false;
+    const earliest = Math.min(this.deadline, deadline.dueAt);
+    const deadlineMin = Math.max(this.#deadlineMin, earliestFor(deadline));
+    if (earliest < deadlineMin || !isInBucket(sharedKey, this.#bucket)) return false;
+    this.rounds.push(round);
+    this.deadline = earliest;
+    this.#deadlineMin = deadlineMin;
+    this.bytes += bytes;
+    if (deadline.span !== undefined) this.traced = deadline;
+    return true;
+  }
+}
+
+function earliestFor({ at, batch, begunAt, dueAt }: Deadline): Instant {
+  const slackMs = Math.max(0, at - begunAt) * SLACK_SHARE;
+  return dueAt - (batch === undefined ? Math.min(slackMs, SINGLE_SLACK_MS_MAX) : slackMs);
+}

@@ -1,0 +1,218 @@
+import { assert } from "../../core/assert.ts";
+import type { CausalContext } from "../../core/causal/vector-clock.ts";
+import { KvError } from "../../core/errors.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { SequencerRequest, SequencerResponse } from "../../core/messages/sequencer.ts";
+import { SequencerQuorum } from "../../core/quorum/sequencer-quorum.ts";
+import { responseAt, type OnResponse } from "../../core/response.ts";
+import type { WriteEffects } from "../../core/version/update.ts";
+import {
+  isTooLateToFailOver,
+  mayRetryLocked,
+  sequencerRequestOf,
+  type ForwardModules,
+  type ForwardPlan,
+} from "./forward-plan.ts";
+import { withReforwarding } from "./reforward.ts";
+import { writeFailure, type Written } from "../quorum/replicate.ts";
+import type { Instant } from "../../ports/clock.ts";
+import { promised, type Caller } from "../engine/caller.ts";
+import type { Phase } from "../engine/phase.ts";
+import { Round, type RoundEnd } from "../engine/round.ts";
+
+const LOCKED_RETRY_AFTER_MS = 50;
+
+export interface Forwarded extends Written {
+  readonly context: CausalContext;
+  readonly effects?: WriteEffects | undefined;
+}
+
+/** `unmet`: the condition did not hold, and nothing was written. */
+export type ForwardResult =
+  | ({ readonly kind: "written" } & Forwarded)
+  | Extract<SequencerResponse, { kind: "unmet" | "step" }>;
+
+type ForwardRound = Round<Forward, SequencerResponse, SequencerQuorum>;
+
+/** A remote proposer is watched, so that its operations can be forwarded again if it fails (`reforward.ts`). */
+const FORWARD: Phase<Forward, SequencerResponse> = {
+  name: "forward",
+  send({ deadline, isLocal, node, span }, { modules, plan, request }, onResponse) {
+    const isWatched = plan.mayReforward === true && !isLocal;
+    const respond = isWatched ? reforwarding(plan, node, onResponse, modules) : onResponse;
+    modules.sequencers.of(node).sequence(request, deadline, respond, span);
+  },
+  sendMany({ deadline, isLocal, node, span }, forwards, onResponse) {
+    const modules = forwards[0]?.modules;
+    assert(modules !== undefined, "a message has a key");
+    const plans = forwards.map(({ plan }) => plan);
+    const isWatched = !isLocal && plans.every(({ mayReforward }) => mayReforward);
+    const respond = isWatched ? withReforwarding(plans, node, onResponse, modules) : onResponse;
+    const requests = forwards.map(({ request }) => request);
+    modules.sequencers.of(node).sequenceMany(requests, deadline, respond, span);
+  },
+};
+
+/**
+ * Forwards a `siblings` or `strong` operation to its sequencer. That is the first replica in `order` that accepts the
+ * operation.
+ *
+ * The next replica is tried only if the earlier ones provably did nothing. Suppose that n1 does not respond, and n2
+ * then performs the write. n1 could still perform it long after the client had its response, and would supersede the
+ * writes that were acknowledged in between. A `strong` proposer would find the write id instead, so `reforward.ts`
+ * can go further.
+ *
+ * It fails with the sequencer's error; with `write-unavailable` if all replicas rejected the write; and with
+ * `write-unknown` if one may have performed it.
+ */
+export class Forward {
+  readonly plan: ForwardPlan;
+  readonly request: SequencerRequest;
+  readonly modules: ForwardModules;
+  readonly #order: readonly NodeId[];
+  readonly #caller: Caller<ForwardResult>;
+  /** The index in `#order` of the replica that is being tried. */
+  #at = 0;
+  #begunAt: Instant | undefined;
+  /** The first replica's error, if it sent more than a reason code. */
+  #refusal: KvError | undefined;
+
+  constructor(
+    plan: ForwardPlan,
+    order: readonly NodeId[],
+    modules: ForwardModules,
+    caller: Caller<ForwardResult>,
+  ) {
+    this.plan = plan;
+    this.request = sequencerRequestOf(plan);
+    this.modules = modules;
+    this.#order = order;
+    this.#caller = caller;
+  }
+
+  /**
+   * A sequencer responds to a message when all of its writes have ended, and one may wait for a locked key. So only the
+   * first tries of one batch share a message.
+   */
+  start(): void {
+    const { deadline } = this.plan;
+    this.#send(deadline.batch === undefined || mayReturnValue(this.plan) ? "alone" : "shared");
+  }
+
+  #send(sharing: "alone" | "shared"): void {
+    const { content, deadline, key } = this.plan;
+    const round: ForwardRound = new Round({
+      phase: FORWARD,
+      item: this,
+      sharedKey: sharing === "shared" ? key : undefined,
+      bytes: content?.value.length ?? 0,
+      replicas: this.#order.slice(this.#at, this.#at + 1),
+      quorum: new SequencerQuorum(),
+      deadline,
+    });
+    this.modules.engine.start(round, () => this.#onResponse(round), this.#caller);
+  }
+
+  #onResponse(round: ForwardRound): void {
+    const { plan } = this;
+    const { result } = round.quorum;
+    this.#begunAt ??= round.requests[0]?.sentAt;
+    if (result === undefined) return this.#failOver(round);
+    if (result.kind === "failed") throw result.error;
+    if (result.kind === "locked") {
+      // The replica has waited a while for a transaction to release the key, or for a backup, so no backoff is needed.
+      if (!mayRetryLocked(plan, this.modules.clock.now())) throw new KeyLockedError(plan);
+      return this.#send("alone");
+    }
+    if (result.kind !== "written") return this.#caller.resolve(result);
+    const { timestamp, acked, context, effects } = result;
+    const version = { timestamp, writeId: plan.identity.writeId };
+    this.#caller.resolve({ kind: "written", version, acked, context, effects });
+  }
+
+  /** The replica has refused the operation, or stayed silent. */
+  #failOver({ end, failures, quorum }: ForwardRound): void {
+    const { plan } = this;
+    // A read or repair is safe to repeat on another replica, whatever this one did.
+    const outcome = plan.action === "write" ? quorum.failedOutcome() : "not-applied";
+    if (outcome === "unknown" || end === "deadline")
+      throw unconfirmedError(plan, { outcome, end, failures });
+    this.#refusal ??= quorum.refusal;
+    this.#at += 1;
+    const now = this.modules.clock.now();
+    const isTooLate =
+      this.#refusal !== undefined && isTooLateToFailOver(plan, this.#begunAt ?? now, now);
+    if (this.#at === this.#order.length || isTooLate || plan.arrival?.isAbandoned === true)
+      throw refusedError(plan, this.#refusal);
+    this.#send("alone");
+  }
+}
+
+/** Runs a {@link Forward} from `async` code. */
+export function forward(
+  plan: ForwardPlan,
+  order: readonly NodeId[],
+  modules: ForwardModules,
+): Promise<ForwardResult> {
+  return promised((caller) => new Forward(plan, order, modules, caller).start());
+}
+
+/**
+ * The sequencer may respond to these with the key's value, which can be too large for a shared response: a read, a
+ * repair and a conditional increment.
+ */
+function mayReturnValue({ action, condition, update }: ForwardPlan): boolean {
+  return action !== "write" || (condition !== undefined && update?.kind === "increment");
+}
+
+/** {@link withReforwarding} for a single operation. */
+function reforwarding(
+  plan: ForwardPlan,
+  proposer: NodeId,
+  onResponse: OnResponse<SequencerResponse>,
+  modules: ForwardModules,
+): OnResponse<SequencerResponse> {
+  const respond = withReforwarding(
+    [plan],
+    proposer,
+    (all) => onResponse(responseAt(all, 0)),
+    modules,
+  );
+  return (response) => respond({ kind: "ok", value: [response] });
+}
+
+export class KeyLockedError extends KvError {
+  constructor({ identity: { writeId } }: ForwardPlan) {
+    const detail =
+      "timed out while transactions held the key, or a backup paused writes; nothing was written; retry";
+    super("overloaded", detail, { writeId, retryAfterMs: LOCKED_RETRY_AFTER_MS });
+  }
+}
+
+function unconfirmedError(
+  plan: ForwardPlan,
+  facts: { outcome: "not-applied" | "unknown"; end: RoundEnd | undefined; failures: string },
+): KvError {
+  const when = facts.end === "deadline" ? " before the deadline" : "";
+  return writeFailure(plan, {
+    outcome: facts.outcome,
+    needed: plan.w,
+    acked: 0,
+    detail: `the replica that sequences the write did not confirm it${when}${facts.failures}`,
+  });
+}
+
+/**
+ * The error when no replica accepted the write. A replica's refusal says `not-applied`, which is true only of a
+ * client's first attempt. An earlier attempt may have been applied, and `writeFailure` takes that into account.
+ */
+function refusedError(plan: ForwardPlan, refusal: KvError | undefined): KvError {
+  if (refusal !== undefined && plan.attempt === 1) return refusal;
+  const why = "no replica of the key can sequence the write; nothing was written";
+  return writeFailure(plan, {
+    outcome: "not-applied",
+    needed: plan.w,
+    acked: 0,
+    detail: refusal?.message ?? why,
+  });
+}

@@ -1,0 +1,186 @@
+import { msOfTimestamp, timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
+import { inDoubt } from "../../core/in-doubt.ts";
+import { mergeRecent, recentOf } from "../../core/version/recent-writes.ts";
+import { encodeRecord, type LwwRecord } from "../../core/version/lww/lww-record.ts";
+import type { QueryQuorum } from "../../core/quorum/query-quorum.ts";
+import type { Dot } from "../../core/version/dot.ts";
+import { leaseOf } from "../../core/version/strong/lease.ts";
+import { ttlMsOf, type Version } from "../../core/version/version.ts";
+import type { Ballot } from "../../core/version/strong/ballot.ts";
+import type { Timestamps } from "../../ports/timestamps.ts";
+import { StorageError } from "../../ports/storage.ts";
+import { writeFailure, type WritePlan } from "./replicate.ts";
+import type { RoundModules } from "../engine/engine.ts";
+
+// Gives a write its HLC timestamp, and builds the version that carries it. A node's own timestamps stay below a limit
+// that it has stored on disk (its timestamp ceiling), so assigning one occasionally has to wait for the disk.
+// The write then takes a higher one if the key's newest version or a mirror requires it.
+
+export interface WriteModules extends RoundModules {
+  readonly timestamps: Timestamps;
+}
+
+export interface AssignedTimestamp {
+  readonly timestamp: HlcTimestamp;
+  /** The highest timestamp that a correct clock could have shown at that moment. */
+  readonly latest: HlcTimestamp;
+}
+
+/** `timestamps.latest` caps its argument at this node's clock plus the allowed skew, so this yields that cap. */
+const END_OF_TIME = Number.MAX_SAFE_INTEGER as HlcTimestamp;
+
+/**
+ * Assigns a write's timestamp. This may wait for the local disk, which can be slow or fail.
+ *
+ * @throws KvError `clock-unsafe`, and as {@link awaitPersisted}
+ */
+export function assignTimestamp(
+  plan: WritePlan,
+  timestamps: Timestamps,
+): AssignedTimestamp | Promise<AssignedTimestamp> {
+  const own = runAssignment(plan, timestamps, assignOwn);
+  if (own instanceof Promise) return own.then((it) => withLimits(plan, it, timestamps));
+  return withLimits(plan, own, timestamps);
+}
+
+/**
+ * Like {@link assignTimestamp}, but if its disk is failing, the node writes as a temporary actor instead of waiting.
+ * That actor is unique to this run, so the `Dot` (timestamp and actor) is unique without a stored limit. Only for
+ * `lww`, which has no version vector that would have to list the actor.
+ *
+ * @throws as {@link assignTimestamp}
+ */
+export function assignPromptly(
+  plan: WritePlan,
+  timestamps: Timestamps,
+): (AssignedTimestamp & Dot) | Promise<AssignedTimestamp & Dot> {
+  const dot = runAssignment(plan, timestamps, assignDot);
+  if (dot instanceof Promise) return dot.then((it) => dotWithLimits(plan, it, timestamps));
+  return dotWithLimits(plan, dot, timestamps);
+}
+
+function assignOwn(timestamps: Timestamps): HlcTimestamp | Promise<HlcTimestamp> {
+  return timestamps.assign();
+}
+
+function assignDot(timestamps: Timestamps): Dot | Promise<Dot> {
+  return timestamps.assignPromptly();
+}
+
+/**
+ * Raises the timestamp above the floor of a bucket that is mirrored to another cluster. That cluster may have used the
+ * timestamps up to the floor, or stopped accepting them.
+ */
+function withLimits(
+  { mirror }: WritePlan,
+  own: HlcTimestamp,
+  timestamps: Timestamps,
+): AssignedTimestamp {
+  const timestamp =
+    mirror === undefined ? own : timestampAfter({ own, newest: mirror.timestampFloor });
+  return { timestamp, latest: timestamps.latest(END_OF_TIME) };
+}
+
+function dotWithLimits(plan: WritePlan, dot: Dot, timestamps: Timestamps): AssignedTimestamp & Dot {
+  const { timestamp, latest } = withLimits(plan, dot.timestamp, timestamps);
+  return { timestamp, actor: dot.actor, latest };
+}
+
+/** Returns a promise only if it has to wait, because nearly no write does. */
+function runAssignment<T>(
+  plan: WritePlan,
+  timestamps: Timestamps,
+  assign: (timestamps: Timestamps) => T | Promise<T>,
+): T | Promise<T> {
+  try {
+    const result = assign(timestamps);
+    return result instanceof Promise ? awaitCeiling(plan, result) : result;
+  } catch (error) {
+    throw withOutcome(plan, error);
+  }
+}
+
+async function awaitCeiling<T>(plan: WritePlan, assigned: Promise<T>): Promise<T> {
+  try {
+    return await awaitPersisted(plan, assigned, { phase: "lease", what: "its timestamp ceiling" });
+  } catch (error) {
+    throw withOutcome(plan, error);
+  }
+}
+
+/** An earlier attempt may have been applied, so a retry's error gets the outcome `unknown`. */
+function withOutcome({ attempt }: WritePlan, error: unknown): unknown {
+  return attempt === 1 ? error : inDoubt(error);
+}
+
+/**
+ * Waits for state that this node must persist before it assigns a timestamp.
+ *
+ * @throws KvError `write-unavailable`, `no-space`, or `write-unknown` for a retry, if the disk fails or is too slow.
+ * Nothing has been sent at that point.
+ */
+export async function awaitPersisted<T>(
+  plan: WritePlan,
+  stored: Promise<T>,
+  { phase, what }: { readonly phase: string; readonly what: string },
+): Promise<T> {
+  let cause: StorageError | undefined;
+  try {
+    const end = await plan.deadline.race(stored, phase);
+    if (end !== "deadline") return end;
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error;
+    cause = error;
+  }
+  throw writeFailure(plan, {
+    outcome: "not-applied",
+    needed: plan.w,
+    acked: 0,
+    detail: `the node that timestamps the write could not store ${what} in time; nothing was written`,
+    isOutOfSpace: cause?.kind === "no-space",
+    cause,
+  });
+}
+
+/** The `lww` record of a write, with a timestamp above the newest one that its query phase found. */
+export function recordAbove(
+  plan: WritePlan,
+  { newest, recent }: Pick<QueryQuorum, "newest" | "recent">,
+  assigned: AssignedTimestamp & Dot,
+): LwwRecord {
+  const timestamp = timestampAfter({ own: assigned.timestamp, newest });
+  const version = versionOf(plan, { timestamp, actor: assigned.actor, latest: assigned.latest });
+  // A record lists the ids of its key's recent writes, to recognise retries. `recent` has those of the local replica.
+  // With them, a replica that has the same list can store the record as it arrives, without encoding a merged one.
+  return encodeRecord(plan.key, version, mergeRecent(recentOf(timestamp, plan.identity), recent));
+}
+
+/** A TTL counts from the timestamp, capped at `latest`: after a clock was set back, timestamps can be days ahead. */
+export function ttlStartMsOf({ timestamp, latest }: AssignedTimestamp): number {
+  return msOfTimestamp(timestamp < latest ? timestamp : latest);
+}
+
+/**
+ * Builds the version that a write stores.
+ *
+ * With `leasing`, the TTL is also recorded as a lease, which replicas time on their monotonic clocks, as for a lock.
+ */
+export function versionOf(
+  { content, identity, ttlSeconds, bucketTtlSeconds, expiresBy, leasing }: WritePlan,
+  assigned: AssignedTimestamp & Pick<Version, "actor">,
+  ballot?: Ballot,
+): Version {
+  const { timestamp, actor } = assigned;
+  // A write without content is a delete, and a tombstone has no TTL.
+  const seconds = content === undefined ? undefined : (ttlSeconds ?? bucketTtlSeconds);
+  const startMs = ttlStartMsOf(assigned);
+  // As with any TTL, the version expires after its own timestamp, even if `expiresBy` has passed.
+  const msMax = expiresBy === undefined ? Infinity : Math.max(1, expiresBy - startMs);
+  const ms = seconds === undefined ? undefined : Math.min(ttlMsOf(seconds), msMax);
+  const expiresAt = ms === undefined ? undefined : startMs + ms;
+  const version = { timestamp, actor, writeId: identity.writeId, content, expiresAt };
+  if (ms === undefined || leasing === undefined) return version;
+  // An inferred lease ends by its own timer alone, so keys with one expiry would not end together.
+  const kind = leasing === "inferred" && expiresBy !== undefined ? "plain" : leasing;
+  return { ...version, lease: leaseOf(version, ms, kind, ballot) };
+}

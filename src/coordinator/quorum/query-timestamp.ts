@@ -1,0 +1,65 @@
+import { earliestAttemptOf, type QueryingAttempt } from "../../core/attempts/attempt.ts";
+import { querySizeOf, sizesOf } from "../../core/buckets/quorum-sizes.ts";
+import type { TimestampQuery } from "../../core/messages/key-group.ts";
+import type { TimestampQueryResponse } from "../../core/messages/response.ts";
+import { QueryQuorum } from "../../core/quorum/query-quorum.ts";
+import type { RoundModules } from "../engine/engine.ts";
+import type { Phase } from "../engine/phase.ts";
+import { Round } from "../engine/round.ts";
+import { writeFailure, type WritePlan } from "./replicate.ts";
+
+export type QueryRound = Round<TimestampQuery, TimestampQueryResponse, QueryQuorum>;
+
+const PLAIN_QUERY: Phase<TimestampQuery, TimestampQueryResponse> = {
+  name: "timestamp",
+  send: ({ replica, deadline, span }, query, onResponse) =>
+    replica.queryTimestamp(query, deadline, onResponse, span),
+  sendMany: ({ replica, deadline, span }, queries, onResponse) =>
+    replica.queryTimestamps(queries, deadline, onResponse, span),
+};
+/** A phase of its own, because either all queries of a message announce an attempt, or none does. */
+export const ANNOUNCED_QUERY: typeof PLAIN_QUERY = { ...PLAIN_QUERY };
+
+/**
+ * The timestamp query phase, the first round of an `lww` or `siblings` write (as in ABD). It asks replicas for the
+ * key's highest timestamp, and whether they have seen this write id. With R + W > N they overlap every write and read
+ * quorum. So the write goes above every version that was acknowledged or read, whatever the clocks say.
+ *
+ * @param attempt from `announcedAttempt`; not the counter `plan.attempt`
+ */
+export function queryRound(plan: WritePlan, attempt: QueryingAttempt | undefined): QueryRound {
+  const { key, deadline, identity, preferenceList: replicas } = plan;
+  const size = querySizeOf(sizesOf(plan), replicas);
+  return new Round({
+    phase: attempt === undefined ? PLAIN_QUERY : ANNOUNCED_QUERY,
+    item: { key, idHash: identity.idHash, attempt },
+    sharedKey: key,
+    replicas,
+    first: size.needed,
+    quorum: new QueryQuorum(size, earliestAttemptOf(plan)),
+    deadline,
+  });
+}
+
+/**
+ * What a timestamp query that has ended has found.
+ *
+ * @throws KvError `write-unavailable`; `write-unknown` for a retry, because an earlier attempt may have been applied
+ */
+export function queried(plan: WritePlan, round: QueryRound): QueryQuorum {
+  if (round.end === "met") return round.quorum;
+  const counts = { acked: round.quorum.acked, needed: round.first };
+  const detail = `${round.describeFailure(counts, "responded")}; nothing was written`;
+  throw writeFailure(plan, { outcome: "not-applied", ...counts, detail });
+}
+
+/** Runs a {@link queryRound}. @throws as {@link queried} */
+export async function queryTimestamp(
+  plan: WritePlan,
+  attempt: QueryingAttempt | undefined,
+  { engine }: Pick<RoundModules, "engine">,
+): Promise<QueryQuorum> {
+  const round = queryRound(plan, attempt);
+  await engine.run(round);
+  return queried(plan, round);
+}

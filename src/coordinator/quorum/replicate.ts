@@ -1,0 +1,241 @@
+import { withoutExtra, writesNeeded } from "../../core/buckets/quorum-sizes.ts";
+import { responseAt, type GroupResponse, type ReplicaResponse } from "../../core/response.ts";
+import type { Durability } from "../../core/buckets/bucket.ts";
+import { KvError } from "../../core/errors.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import type { NodeId } from "../../core/ids.ts";
+import { WriteQuorum } from "../../core/quorum/write-quorum.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import type { KvRecord } from "../../core/version/record.ts";
+import type { LeaseKind } from "../../core/version/strong/lease.ts";
+import type { Content, VersionIdentity } from "../../core/version/version.ts";
+import type { Update } from "../../core/version/update.ts";
+import type { WriteIdentity } from "../../core/version/write-identity.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type { ReplicaWrite } from "../../ports/peer-handler.ts";
+import type { Deadline } from "../engine/deadline.ts";
+import type { RoundModules } from "../engine/engine.ts";
+import type { Phase } from "../engine/phase.ts";
+import { Round } from "../engine/round.ts";
+
+// The write phase of `lww` and `siblings` writes, and the plan and the errors that the writes of all modes share.
+
+/** For the local write of a `siblings` sequencer: see `watchLocalWrite`. */
+const NO_DEADLINE = Number.POSITIVE_INFINITY;
+
+/** One attempt of a write, with the bucket's settings and the key's replicas filled in. */
+export interface WritePlan {
+  readonly key: RecordKey;
+  /** undefined: a delete or an update. */
+  readonly content: Content | undefined;
+  /** Derives the new value from the current one, as an increment does. */
+  readonly update?: Update | undefined;
+  /** The TTL set by the client; undefined: use the bucket's. */
+  readonly ttlSeconds: number | undefined;
+  /** Of `strong` puts: the TTL applies only if the key has no value, whose expiry stays otherwise. */
+  readonly keepTtl?: boolean | undefined;
+  /** The TTL ends by this time, in Unix milliseconds. */
+  readonly expiresBy?: number | undefined;
+  readonly bucketTtlSeconds?: number | undefined;
+  /** Set if replicas also time the TTL on their monotonic clocks, as a lease. Locks use this. */
+  readonly leasing?: LeaseKind | undefined;
+  readonly identity: WriteIdentity;
+  /**
+   * 1 for the client's first attempt. Only that one can fail as `not-applied`. On a sequencer it is always 1, because
+   * the coordinator needs the outcome of this attempt alone.
+   */
+  readonly attempt: number;
+  /**
+   * The client sent the attempt after this instant, so replicas must remember write ids at least that far back
+   * (`refuseIfInconclusive`). undefined for internal writes, and until an upgrade has enabled the feature `attempts`.
+   */
+  readonly sentAfter?: Instant | undefined;
+  /** An earlier attempt may have been applied, so look for it. Unlike `attempt`, it is accurate on a sequencer. */
+  readonly isRetry?: boolean | undefined;
+  readonly durability: Durability;
+  readonly preferenceList: readonly NodeId[];
+  readonly extra: number;
+  readonly r: number;
+  readonly w: number;
+  /** The client did not set W, so a sequencer takes the bucket's from its own configuration. */
+  readonly usesBucketW?: boolean;
+  readonly deadline: Deadline;
+  /** Set if the bucket is replicated to or from another cluster (the other site). */
+  readonly mirror?: Mirror | undefined;
+  /** This write was received from the other site, not from a client. */
+  readonly isMirrored?: boolean;
+}
+
+/** The result of a successful write. */
+export interface Written {
+  readonly version: VersionIdentity;
+  readonly acked: number;
+  /** Another attempt created the version. */
+  readonly isReplay?: true | undefined;
+}
+
+/** What a {@link writeRound} sends. */
+export interface Replicated {
+  readonly record: KvRecord;
+  /** The timestamp of this write. The record may contain a newer version that superseded it. */
+  readonly timestamp: HlcTimestamp;
+  /** A `repair` carries data that other replicas already have, so some limits on `client` writes do not apply. */
+  readonly purpose: ReplicaWrite["purpose"];
+  /**
+   * Receives the local replica's response, however late. A `siblings` sequencer keeps the key locked until then,
+   * because the key's next write must find this version on its disk. The local write is sent first: if sends to other
+   * replicas fail immediately, the round may end before the rest are sent.
+   */
+  readonly watchLocalWrite?: ((response: Promise<ReplicaResponse<"applied">>) => void) | undefined;
+}
+
+type KeyWrite = ReplicaWrite & Pick<Replicated, "timestamp" | "watchLocalWrite">;
+export type WriteRound = Round<KeyWrite, "applied", WriteQuorum>;
+
+function clientWrites(durability: Durability, isMirrored?: true): Phase<KeyWrite, "applied"> {
+  return {
+    name: "write",
+    // Only the request for several keys can say that a record is mirrored.
+    ...(isMirrored !== true && {
+      send: ({ replica, deadline, span }, write, onResponse) =>
+        replica.write(write, deadline, onResponse, span),
+    }),
+    sendMany: ({ replica, deadline, span }, writes, onResponse) =>
+      replica.writeMany({ writes, durability, isMirrored }, deadline, onResponse, span),
+  };
+}
+
+/** The local write has no deadline, and each key's watcher gets its response even if the round has ended. */
+function sequencerWrites(durability: Durability): Phase<KeyWrite, "applied"> {
+  return {
+    name: "write",
+    send({ isLocal, replica, deadline, span }, write, onResponse) {
+      if (!isLocal) return replica.write(write, deadline, onResponse, span);
+      const local = new Promise<ReplicaResponse<"applied">>((resolve) => {
+        replica.write(write, NO_DEADLINE, both(resolve, onResponse), span);
+      });
+      write.watchLocalWrite?.(local);
+    },
+    sendMany({ isLocal, replica, deadline, span }, writes, onResponse) {
+      if (!isLocal) return replica.writeMany({ writes, durability }, deadline, onResponse, span);
+      const local = new Promise<GroupResponse<"applied">>((resolve) => {
+        replica.writeMany({ writes, durability }, NO_DEADLINE, both(resolve, onResponse), span);
+      });
+      writes.forEach(({ watchLocalWrite }, at) =>
+        watchLocalWrite?.(local.then((all) => responseAt(all, at))),
+      );
+    },
+  };
+}
+
+function both<T>(first: (value: T) => void, second: (value: T) => void): (value: T) => void {
+  return (value) => {
+    first(value);
+    second(value);
+  };
+}
+
+const CLIENT_WRITES = { sync: clientWrites("sync"), async: clientWrites("async") } as const;
+const MIRRORED_WRITES = clientWrites("sync", true);
+export const SEQUENCER_WRITES = {
+  sync: sequencerWrites("sync"),
+  async: sequencerWrites("async"),
+} as const;
+
+/** The round that sends the record to all replicas, and waits for W acknowledgements at the plan's durability. */
+export function writeRound(
+  plan: WritePlan,
+  { purpose, record, timestamp, watchLocalWrite }: Replicated,
+): WriteRound {
+  const { deadline, durability, isMirrored, key, preferenceList: replicas } = plan;
+  const phases = watchLocalWrite === undefined ? CLIENT_WRITES : SEQUENCER_WRITES;
+  // Replicas take a tombstone in a message with several keys for part of a bulk delete, and do not cache it.
+  const isLoneDelete = record.mode === "lww" && record.isDeleted && deadline.batch === undefined;
+  return new Round({
+    phase: isMirrored === true ? MIRRORED_WRITES : phases[durability],
+    item: { key, record, durability, purpose, timestamp, watchLocalWrite },
+    // The request for several keys carries only client writes.
+    sharedKey: purpose === "client" && !isLoneDelete ? key : undefined,
+    bytes: record.bytes.length,
+    replicas,
+    quorum: new WriteQuorum({ replicas, needed: writesNeeded(plan) }),
+    deadline,
+  });
+}
+
+/**
+ * The result of a write phase that has ended.
+ *
+ * @returns the number of acknowledgements, not counting the extra replicas of a moving partition
+ * @throws KvError `write-unavailable` or `no-space` if provably nothing was applied, otherwise `write-unknown`
+ */
+export function acknowledged(plan: WritePlan, round: WriteRound): number {
+  const { acked, isOutOfSpace } = round.quorum;
+  if (round.end === "met") return withoutExtra(acked, plan);
+  const needed = writesNeeded(plan);
+  throw writeFailure(plan, {
+    outcome: round.quorum.failedOutcome(),
+    needed,
+    acked,
+    isOutOfSpace,
+    timestamp: round.item.timestamp,
+    detail: round.describeFailure({ acked, needed }, "acknowledged the write"),
+  });
+}
+
+/** Runs a {@link writeRound}. @returns and @throws as {@link acknowledged} */
+export async function replicate(
+  plan: WritePlan,
+  replicated: Replicated,
+  { engine }: Pick<RoundModules, "engine">,
+): Promise<number> {
+  const round = writeRound(plan, replicated);
+  await engine.run(round);
+  return acknowledged(plan, round);
+}
+
+/**
+ * Rejects a write up front if fewer than W replicas are connected. Sending it anyway would leave its outcome unknown.
+ *
+ * @throws KvError `write-unavailable`
+ */
+export function checkConnected(
+  plan: WritePlan,
+  { replicas }: Pick<RoundModules, "replicas">,
+): void {
+  const { preferenceList } = plan;
+  const w = writesNeeded(plan);
+  let connected = 0;
+  for (const node of preferenceList) if (replicas.isConnected(node)) connected += 1;
+  if (connected >= w) return;
+  const absent = preferenceList.filter((node) => !replicas.isConnected(node));
+  throw writeFailure(plan, {
+    outcome: "not-applied",
+    needed: w,
+    acked: 0,
+    detail: `${connected} of ${w} required replicas are connected (not ${absent.join(", ")}); nothing was written`,
+  });
+}
+
+interface WriteFailureFacts {
+  readonly outcome: "not-applied" | "unknown";
+  readonly needed: number;
+  readonly acked: number;
+  readonly detail: string;
+  readonly isOutOfSpace?: boolean;
+  readonly timestamp?: HlcTimestamp;
+  readonly cause?: unknown;
+}
+
+/** The error of a failed write. An earlier attempt may have been applied even if this one provably was not. */
+export function writeFailure({ attempt, identity }: WritePlan, facts: WriteFailureFacts): KvError {
+  const { outcome, needed, acked, timestamp: stamp, cause } = facts;
+  const data = { needed, acked, writeId: identity.writeId, ...(stamp !== undefined && { stamp }) };
+  if (outcome === "not-applied" && attempt === 1) {
+    const code = facts.isOutOfSpace === true ? "no-space" : "write-unavailable";
+    return new KvError(code, facts.detail, data, { cause });
+  }
+  const earlier = outcome === "unknown" ? "" : "; an earlier attempt may have been applied";
+  return new KvError("write-unknown", facts.detail + earlier, data, { cause });
+}

@@ -1,0 +1,47 @@
+// `new Deadline(clock, ms)` is an operation's timeout. `race(promise, phase)` also records how long
+// the named phase took.
+import { describe, expect, test } from "vitest";
+import { Deadline } from "../../../../src/coordinator/engine/deadline.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
+import { drain } from "../../../support/virtual/virtual-cluster.ts";
+
+describe("Deadline.race", () => {
+  test("returns the promise's result or 'deadline', whichever comes first", async () => {
+    const time = new VirtualTime({ drain });
+    const deadline = new Deadline(time.clock(), 10);
+    expect(await deadline.race(Promise.resolve("in time"), "soon")).toBe("in time");
+    const never = deadline.race(new Promise<string>(() => {}), "never");
+    expect(await time.settled(never)).toBe("deadline");
+    expect(deadline.phases()).toEqual([
+      { phase: "soon", ms: 0 },
+      { phase: "never", ms: 10 },
+    ]);
+  });
+
+  test("a rejection after the deadline does not become an unhandled rejection", async () => {
+    const time = new VirtualTime({ drain });
+    const deadline = new Deadline(time.clock(), 10);
+    await time.advance(20);
+    const unhandled: unknown[] = [];
+    const note = (reason: unknown): void => void unhandled.push(reason);
+    process.on("unhandledRejection", note);
+    expect(await deadline.race(Promise.reject(new Error("late")), "late")).toBe("deadline");
+    await drain();
+    process.off("unhandledRejection", note);
+    expect(unhandled).toEqual([]);
+  });
+});
+
+test("halve() makes a deadline expire in half the time, and extend() restores the full time", async () => {
+  const time = new VirtualTime({ drain });
+  const passedAt: number[] = [];
+  for (const isExtended of [false, true]) {
+    const deadline = new Deadline(time.clock(), 10);
+    deadline.halve();
+    deadline.subscribe(() => passedAt.push(time.now()));
+    if (isExtended) deadline.restoreFullTimeout();
+    expect(deadline.at).toBe(isExtended ? 10 : 5);
+  }
+  await time.advance(20);
+  expect(passedAt).toEqual([5, 10]);
+});
