@@ -387,6 +387,15 @@ export class Coordinator implements Operations {
     return this.#admission.caughtUp(outcome, until);
   }
 
+  hasCurrentConfig(): boolean {
+    const { awaitLease, caughtUp, clock } = this.#modules;
+    const now = clock.now();
+    const wait = caughtUp("not-applied", now) ?? awaitLease("not-applied", now);
+    // Nobody waits for it, and it ends at once.
+    wait?.catch(() => undefined);
+    return wait === undefined;
+  }
+
   locate(bucket: BucketName, key: Key): Placement {
     return placementOf(this.#modules.clusterConfig(), bucket, key);
   }

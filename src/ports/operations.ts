@@ -411,6 +411,8 @@ export interface Operations {
    * @throws KvError `starting-or-draining` with this outcome if it does not arrive within the request's timeout
    */
   caughtUp(outcome: Outcome, timeoutMs?: number): Promise<void> | undefined;
+  /** Whether this node knows of no newer cluster configuration, and has the lease that rules one out. */
+  hasCurrentConfig(): boolean;
   locate(bucket: BucketName, key: Key): Placement;
   /** What each replica currently stores. This uses no quorum, and therefore gives no consistency guarantee. */
   explain(request: ExplainRequest): Promise<ExplainResult>;

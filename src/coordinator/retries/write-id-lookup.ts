@@ -2,7 +2,7 @@ import type { IdPolicy } from "../../core/attempts/id-policy.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import { ID_LOOKUP, namesVersion, type Condition } from "../../core/version/strong/condition.ts";
-import type { WriteId } from "../../core/ids.ts";
+import { parseWriteId, type WriteId } from "../../core/ids.ts";
 import type { AgreedWriteId, WriteIdLookup, WriteRequest } from "../../ports/operations.ts";
 import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
 import { PROTOCOLS } from "../protocols.ts";
@@ -79,6 +79,11 @@ export async function agreeOnId(
   }
 }
 
+/** Not the id itself, or the write would take its own announcement for a rival, and set a mark against it. */
+function announcementOf(writeId: WriteId): WriteId {
+  return parseWriteId(`${writeId}:a`);
+}
+
 /** What the replicas of one key know of write ids. */
 class KeyIds {
   readonly #operation: WriteOperation;
@@ -97,12 +102,15 @@ class KeyIds {
   }
 
   async announce(writeId: WriteId): Promise<void> {
-    await this.#queryAttempts(writeId, LOWEST_TIMESTAMP);
+    await this.#queryAttempts(announcementOf(writeId), LOWEST_TIMESTAMP);
   }
 
   /** By {@link announce}, or by the timestamp query of an `lww` or `siblings` write. */
-  isAnnounced(writeId: WriteId): Promise<boolean> {
-    return this.#queryAttempts(writeId, NO_TIMESTAMP);
+  async isAnnounced(writeId: WriteId): Promise<boolean> {
+    const isStrong = this.#operation.target.properties.mode === "strong";
+    const ids = isStrong ? [announcementOf(writeId)] : [announcementOf(writeId), writeId];
+    const found = await Promise.all(ids.map((id) => this.#queryAttempts(id, NO_TIMESTAMP)));
+    return found.includes(true);
   }
 
   /** With any content. @throws KvError if the replicas cannot tell */

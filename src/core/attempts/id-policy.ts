@@ -46,7 +46,9 @@ export function idPolicyOf(
   const { since } = FEATURES["canonical-ids"];
   if (finalisation === undefined && !hasEarlierRelease(since, releases))
     return { preferred: "canonicalId", mustCheck: true };
-  if (!isFinal(config, since)) return { preferred: "verbatimId", mustCheck: false };
+  // A cluster that was never finalised may have used canonical ids before it met a member of the earlier release.
+  if (!isFinal(config, since))
+    return { preferred: "verbatimId", mustCheck: finalisation === undefined };
   const isWithin = (ms: number, atMs: number | undefined): boolean =>
     atMs !== undefined && wallMs < atMs + ms;
   const mirrors = buckets.flatMap((bucket) => config.mirrors?.get(bucket) ?? []);

@@ -49,7 +49,7 @@ type Ids = Pick<WriteIdLookup, "canonicalId" | "verbatimId">;
 type KeyedWrite = Omit<WriteIdLookup, keyof Ids | keyof IdCircumstances>;
 
 interface Modules {
-  readonly operations: Pick<Operations, "agreeOnWriteId">;
+  readonly operations: Pick<Operations, "agreeOnWriteId" | "hasCurrentConfig">;
   readonly view: Pick<NodeView, "clusterConfig" | "upgrade">;
 }
 
@@ -174,8 +174,10 @@ export class IdempotencyKey {
 
   /** If not, the verbatim id need not be computed, which hashes the request a second time. */
   #mayBeVerbatim(written: readonly KeyAddress[]): boolean {
-    const { clusterConfig } = this.#modules.view;
-    const policy = idPolicyOf(clusterConfig, this.#circumstances(written), Date.now());
+    const { operations, view } = this.#modules;
+    // A node that was cut off may not know of a switch yet. `agreeOnWriteId` waits for the current configuration.
+    if (!operations.hasCurrentConfig()) return true;
+    const policy = idPolicyOf(view.clusterConfig, this.#circumstances(written), Date.now());
     return policy.mustCheck || policy.preferred === "verbatimId";
   }
 

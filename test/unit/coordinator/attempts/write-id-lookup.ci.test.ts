@@ -37,6 +37,24 @@ test.each(MODES)("in a %s bucket, concurrent attempts never get different ids", 
   expect(outcomes.size).toBe(2);
 });
 
+test("a siblings write does not take its own announcement for a rival", async () => {
+  const { cluster, key, n1 } = await open("siblings");
+  // Replicas cannot rule a rival out just after their start.
+  await cluster.time.advance(130_000);
+  const writeId = await cluster.run(lookUp(n1, key));
+  cluster.requests.length = 0;
+  await cluster.run(n1.put(key, "v", { writeId }));
+  expect(cluster.requests.filter(({ kind }) => kind === "repair")).toEqual([]);
+});
+
+test("a node that is cut off does not take its configuration for current", async () => {
+  const t = await open("lww");
+  expect(t.n1.operations.hasCurrentConfig()).toBe(true);
+  await t.isolate(t.n1);
+  await t.cluster.time.advance(10_000);
+  expect(t.n1.operations.hasCurrentConfig()).toBe(false);
+});
+
 test("a mirror between finalised sites needs no check", async () => {
   const sites = await TwoSites.open({ nodes: 1 });
   await sites.mirror();

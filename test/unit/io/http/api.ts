@@ -137,6 +137,7 @@ export function startApi(overrides: {
         agreeOnWriteId: async ({ canonicalId }) => ({ writeId: canonicalId, isStored: false }),
         checkNotDelayed: async () => {},
         caughtUp: () => undefined,
+        hasCurrentConfig: () => true,
         locate: () => {
           throw new Error("locate is not stubbed");
         },

@@ -34,6 +34,7 @@ function received({
   more = {},
   clusterConfig = finalisedAt("0.10.0"),
   delayMs = 0,
+  hasCurrentConfig = true,
   agreeOnWriteId = async ({ verbatimId }: WriteIdLookup): Promise<AgreedWriteId> => ({
     writeId: verbatimId,
     isStored: false,
@@ -44,7 +45,10 @@ function received({
   const head = { method: "PUT", url, headers, rawHeaders: sent.flat(), httpVersion: "1.1" };
   const request = { ...head, socket: new Socket() };
   const upgrade = { releases: [], finalAtMs: undefined };
-  const modules = { operations: { agreeOnWriteId }, view: { clusterConfig, upgrade } };
+  const modules = {
+    operations: { agreeOnWriteId, hasCurrentConfig: () => hasCurrentConfig },
+    view: { clusterConfig, upgrade },
+  };
   return {
     request,
     idempotencyKey: IdempotencyKey.of(
@@ -102,6 +106,11 @@ test("the verbatim id is considered after the bucket's promotion, and before the
   expect(await idAfter(10)).toBe(VERBATIM_ID);
   expect([await idAfter(21), await idAfter(10, "other")]).toEqual([await idOf(), await idOf()]);
   expect(await idOf({ clusterConfig: INITIAL_CONFIG })).toBe(VERBATIM_ID);
+});
+
+test("a node whose configuration may be outdated leaves the choice of the id to the coordinator", async () => {
+  expect(await idOf()).toMatch(/^idem\.c\./);
+  expect(await idOf({ hasCurrentConfig: false })).toMatch(/^idem\.(?!c\.)/);
 });
 
 test("a transaction with a key that cannot tell fails, unless another key knows an id", async () => {
