@@ -117,6 +117,7 @@ export class FanOut<I, T> implements Scheduled {
     const { keepsOrder = false, name, usesDigests = false } = this.phase;
     const now = this.#begunAt;
     const costs = rounds.length > 1 ? cachedCosts(replicas) : replicas;
+    const isLate = now >= deadline;
     let singles = 0;
     let isWatched = this.#maySplit;
     for (const round of rounds) {
@@ -127,11 +128,11 @@ export class FanOut<I, T> implements Scheduled {
       isWatched ||= hasSpares || round.quorum.noteLongDelay !== undefined;
       if (round.deadline.batch === undefined) singles += 1;
       if (round.deadline === traced) this.#tracedPending += 1;
-      if (now < deadline) this.#queueRequired(round, now);
+      if (!isLate) this.#queueRequired(round, now);
     }
     const sharers = rounds.length > 1 ? singles : 0;
     this.#monitor.begin(traced?.span, sharers);
-    if (now >= deadline) {
+    if (isLate) {
       this.#expire();
       return sharers;
     }

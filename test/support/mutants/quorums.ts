@@ -156,6 +156,11 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
         find: 'now > until ? "deadline" : verdict',
         replace: "verdict",
       },
+      {
+        file: "src/coordinator/engine/fan-out",
+        find: "const isLate = now >= deadline;",
+        replace: "const isLate = false;",
+      },
     ],
   },
   "write-id-ignored": {
