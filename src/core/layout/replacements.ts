@@ -10,7 +10,8 @@ import type { Layout } from "./layout.ts";
 // its old machine boots, and n1 restarts with the old address in `--peers`. n1 would take the old machine for n2, and
 // n3 the new one. Quorums would no longer intersect: {n1, old n2} could acknowledge a write that {n3, new n2} misses.
 //
-// On the same machine, only one of the two can run. There the old disk may merely have been unmounted, and it resyncs.
+// At the same address, the members reach only one of the two. The old disk may merely have been unmounted, so it may
+// connect and resync. `ConfigManager.isDisplaced` stops it if the address leads elsewhere.
 
 export interface Replacement {
   /** The directories that have lost the member's vote to another one, the newest last. */
@@ -47,14 +48,24 @@ export function withReplacement(
   return new Map(kept).set(id, { directories, address });
 }
 
+export function isReplacedDirectory(
+  replacements: Replacements | undefined,
+  id: NodeId,
+  directory: string,
+): boolean {
+  return replacements?.get(id)?.directories.includes(directory) === true;
+}
+
 /** @returns the address of the machine that has replaced this peer; undefined if none has */
 export function successorOf(
   replacements: Replacements | undefined,
   peer: NodeId,
   { directoryId = "", ownAddress }: Pick<NodeInfo, "directoryId" | "ownAddress"> = {},
 ): string | undefined {
-  const { directories = [], address } = replacements?.get(peer) ?? {};
-  return directories.includes(directoryId) && ownAddress !== address ? address : undefined;
+  const address = replacements?.get(peer)?.address;
+  return isReplacedDirectory(replacements, peer, directoryId) && ownAddress !== address
+    ? address
+    : undefined;
 }
 
 /** @returns undefined if the JSON is invalid */

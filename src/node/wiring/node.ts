@@ -1,4 +1,5 @@
 import { addressText } from "../../core/address.ts";
+import { isReplacedDirectory } from "../../core/layout/replacements.ts";
 import { LocalSequencer } from "../../coordinator/sequencing/local-sequencer.ts";
 import { sequencerWatermark, windowLimitsOf } from "../../coordinator/sequencing/upgrade-rules.ts";
 import { Engine } from "../../coordinator/engine/engine.ts";
@@ -410,6 +411,9 @@ function createControlParts(
   const { configManager, membership, reports, running } = parts.cluster;
   const { ballots, coordinators, ownership, store } = parts.persistent;
   const { coordination, quotaCounter, sequencer, replica, replicas } = parts.requests;
+  configManager.isDisplaced = () =>
+    isReplacedDirectory(clusterConfig().replacements, self, store.directory.state.directoryId) &&
+    !ownership.resync.hasMajorityOfReports;
   const handshakes = new Handshakes({
     self,
     clusterConfig,

@@ -29,13 +29,14 @@ interface ConfigManagerModules extends BaseModules {
 /**
  * Holds the cluster configuration that this node uses. A newer one takes effect only after it is on this node's disk.
  *
- * The node coordinates no requests while its configuration may be out of date (`isBehind`). There are four causes:
+ * The node coordinates no requests while its configuration may be out of date (`isBehind`). There are five causes:
  *
  * - A peer's heartbeat has announced a newer version, which this node has not fetched and stored yet (`#knowsOfNewer`).
  * - It started with no configuration on its disk, or only one salvaged from a corrupt database, so it may have lost
  *   changes that it acknowledged. It waits until its peers have told it which version is the newest (`#awaitedPeers`).
  * - Its `--peers` list seems to name only former members (`#isPeerListOutdated`, see `onLaterEpoch`).
  * - It has left the cluster (`isMember`).
+ * - Its data directory was replaced, and the members do not reach it (`isDisplaced`).
  *
  * The configuration's version counts all changes. Its layout has a separate counter, the epoch.
  */
@@ -45,6 +46,12 @@ export class ConfigManager {
    * configuration stays. It is set later, because the purger is created after this object.
    */
   prepare: ((next: ClusterConfig) => Promise<void>) | undefined;
+  /**
+   * Detects an old machine whose address now leads to its replacement. While that is down, the old one can dial the
+   * members, but they never reach it to report its loss. It must not count its own replica in a quorum, or claim the vote.
+   * It is set later, like `prepare`.
+   */
+  isDisplaced: (() => boolean) | undefined;
   readonly #modules: ConfigManagerModules;
   /** Peers that have not yet reported whether they know the newest configuration. Empty once this node knows it. */
   readonly #awaitedPeers: Set<NodeId>;
@@ -94,7 +101,12 @@ export class ConfigManager {
 
   /** Whether this node's configuration may be out of date, so that it must not coordinate requests. */
   get isBehind(): boolean {
-    return !this.hasClusterConfig || this.#knowsOfNewer || !this.isMember;
+    return (
+      !this.hasClusterConfig ||
+      this.#knowsOfNewer ||
+      !this.isMember ||
+      this.isDisplaced?.() === true
+    );
   }
 
   /** Behind only because a peer has announced a newer version. If that lasts, `ChangeRecovery` completes the change. */
@@ -219,6 +231,11 @@ export class ConfigManager {
         reason: "peers-outdated",
         ...data,
       });
+    if (this.isDisplaced?.() === true) {
+      const detail =
+        "this node was replaced, and the members do not reach it; stop it, and try another node";
+      return new KvError("starting-or-draining", detail, { reason: "left-cluster", ...data });
+    }
     const from =
       this.#awaitedPeers.size > 0 ? [...this.#awaitedPeers].join(", ") : "another member";
     const detail = `this node has not received the current cluster configuration from ${from} yet; retry, or try another node`;

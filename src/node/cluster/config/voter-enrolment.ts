@@ -24,7 +24,7 @@ interface VoterEnrolmentModules extends BaseModules {
   readonly isUp: (member: NodeId) => boolean;
   /** This node's entry in its own `--peers`. */
   readonly ownAddress: string | undefined;
-  readonly ownership: { readonly resync: Pick<Resync, "hasMajorityOfReports" | "probation"> };
+  readonly ownership: { readonly resync: Pick<Resync, "probation"> };
   readonly store: Pick<Store, "directory" | "put">;
 }
 
@@ -55,7 +55,7 @@ export class VoterEnrolment extends Worker {
 
   #nextChange(): VoterChange | undefined {
     const { changes, configManager, isUp, ownAddress, ownership, self, store } = this.#modules;
-    const { layout, replacements, votedSince, voters } = configManager.current;
+    const { layout, votedSince, voters } = configManager.current;
     const { directory } = store;
     // Voters are first recorded when the cluster is finalised. A node that is behind may have an outdated
     // configuration. A directory that has lost data must get its new id first.
@@ -68,9 +68,6 @@ export class VoterEnrolment extends Worker {
     // This node is neither joining nor leaving in a rebalance.
     const shouldVote = layout.isFullMember(self) && remainsMember(layout, self);
     if (shouldVote && voters.get(self) !== directoryId) {
-      // An old machine whose host name now leads to its replacement can dial the members, but they never reach it.
-      const isReplaced = replacements?.get(self)?.directories.includes(directoryId) === true;
-      if (isReplaced && !ownership.resync.hasMajorityOfReports) return undefined;
       return {
         kind: "introduce",
         id: self,
