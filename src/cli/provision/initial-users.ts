@@ -10,10 +10,11 @@ import { readUsers } from "../users/user-store.ts";
 import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
 
 const QUERY_TIMEOUT_MS = 3_000;
-const TOKEN_FILES = new Map([
-  ["operator", FILES.operatorToken],
-  ["prometheus", FILES.prometheusToken],
-]);
+/** By role, because a rebuilt directory gives its users other names. */
+const TOKEN_FILES = [
+  { role: "operator", file: FILES.operatorToken },
+  { role: "reader", file: FILES.prometheusToken },
+];
 
 interface Context {
   readonly directory: ClusterDirectory;
@@ -31,39 +32,32 @@ export async function refreshInitialUsers(
   client: KvClient | undefined,
   { directory, output, shell }: Context,
 ): Promise<void> {
-  const tokens = new Map<string, string>();
-  for (const [name, file] of TOKEN_FILES) {
-    const token = (await directory.readOptional(file))?.trim();
-    if (token) tokens.set(name, token);
-  }
-  const save = (users: readonly User[]): Promise<void> =>
-    directory.write(FILES.initialUsers, usersText(new Map(users.map((it) => [it.name, it]))));
   const stored = client && (await storedUsers(client, shell.signal));
-  if (stored === undefined) {
-    const users = [...(await readUsers(directory.pathOf(FILES.initialUsers))).values()];
-    const known = new Set(users.map(({ tokenSha256 }) => tokenSha256));
-    return save(
-      users.map((user) => {
-        const token = tokens.get(user.name);
-        const isNew = token !== undefined && !known.has(hashOfToken(token));
-        return isNew ? { ...user, tokenSha256: hashOfToken(token) } : user;
-      }),
-    );
-  }
-  const users = new Set<User>();
-  for (const [name, token] of tokens) {
-    const path = directory.pathOf(TOKEN_FILES.get(name) ?? name);
-    const user = [...stored.values()].find((it) => it.tokenSha256 === hashOfToken(token));
-    if (user === undefined)
+  const known = [...(stored ?? (await readUsers(directory.pathOf(FILES.initialUsers)))).values()];
+  const users = new Map(stored === undefined ? known.map((user) => [user.name, user]) : []);
+  for (const { role, file } of TOKEN_FILES) {
+    const token = (await directory.readOptional(file))?.trim();
+    if (!token) continue;
+    const [path, tokenSha256] = [directory.pathOf(file), hashOfToken(token)];
+    const owner = known.find((user) => user.tokenSha256 === tokenSha256);
+    if (stored === undefined) {
+      const user = owner ?? known.find((one) => one.role === role);
+      if (user !== undefined) users.set(user.name, { ...user, tokenSha256 });
+    } else if (owner === undefined) {
       await output.warn(`the token in ${path} is revoked: replace or delete that file`);
-    else users.add(user);
-    if (user?.role === "operator") await saveFallback(path, token);
+    } else {
+      users.set(owner.name, owner);
+      if (owner.role === "operator") await saveFallback(path, token);
+    }
   }
-  const isOperator = ({ role }: User): boolean => role === "operator";
-  await save([
-    ...users,
-    ...([...users].some(isOperator) ? [] : [...stored.values()].filter(isOperator)),
-  ]);
+  // A node does not start without an operator.
+  if (![...users.values()].some(isOperator))
+    for (const user of known.filter(isOperator)) users.set(user.name, user);
+  await directory.write(FILES.initialUsers, usersText(users));
+}
+
+function isOperator({ role }: User): boolean {
+  return role === "operator";
 }
 
 /** @returns undefined if the cluster stores no users, or does not show them to this caller */
