@@ -475,14 +475,8 @@ function createControlParts(
     usage,
     quotaCounter,
   });
-  const gauges = new StateGauges(options, {
-    clusterConfig,
-    ownership,
-    membership,
-    replica,
-    store,
-    telemetry,
-  });
+  const measured = { clusterConfig, ownership, membership, replica, store, telemetry };
+  const gauges = new StateGauges(options, measured);
   return { changes, maintenance, mirroring, pauseMember, peering, gauges, usage };
 }
 

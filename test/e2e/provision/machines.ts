@@ -63,6 +63,10 @@ export class Machines implements Disposable {
       attempt(() => process.kill(Number(pid), "SIGKILL"));
   }
 
+  powerOn(number: number): void {
+    run("ip", "-n", namespaceOf(number), "link", "set", "eth0", "up");
+  }
+
   [Symbol.dispose](): void {
     for (const number of NUMBERS) this.powerOff(number);
     this.#network[Symbol.dispose]();
