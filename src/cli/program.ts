@@ -2,6 +2,7 @@ import { CommanderError, Option, type Command } from "commander";
 import { isUrlWithCredentials } from "../core/redact-url.ts";
 import { VERSION } from "../core/releases/build.ts";
 import { hasErrno } from "../node/io/files/has-errno.ts";
+import { isAddressLate } from "../node/io/listen.ts";
 import { addBackupCommands } from "./commands/backup/backup.ts";
 import { addBucketCommands } from "./commands/bucket/bucket.ts";
 import { addCheck } from "./commands/check.ts";
@@ -55,6 +56,9 @@ import type { Shell } from "./shell.ts";
 import { escapeControls } from "./output/terminal-text.ts";
 import { withoutCredentials } from "./output/typed-credentials.ts";
 
+/** From sysexits.h. systemd shows it as 78/CONFIG. */
+const EX_CONFIG = 78;
+
 /** @returns the exit code; never throws. */
 export async function run(argv: readonly string[], shell: Shell): Promise<number> {
   let exitCode: number = EXIT.ok;
@@ -65,19 +69,22 @@ export async function run(argv: readonly string[], shell: Shell): Promise<number
     };
   const program = buildProgram(shell, wrapAction, argv);
   const outputOf = () => new Output(outputOptions(program.opts<GlobalFlags>()), shell);
+  // The systemd unit must tell a wrong option, which no restart fixes, from a late address. Elsewhere both exit with 2.
+  const usageCode = shell.env["QUORATE_EX_CONFIG"] === "1" ? EX_CONFIG : EXIT.usage;
   try {
     await program.parseAsync(asFlag(argv, program), { from: "user" });
     return exitCode;
   } catch (error) {
     // commander has already printed its message; help and version are not failures.
-    if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
+    if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : usageCode;
     // The reader has closed the pipe, as in `kv export … | head`.
     if (hasErrno(error, "EPIPE")) return EXIT.ok;
     // The error of a stream that the signal closed says only that it was closed, not why.
     const reason: unknown = hasErrno(error, "ABORT_ERR") ? shell.signal.reason : error;
     const typed = [...argv, shell.env[SETTINGS.endpoints.variable] ?? ""];
     await outputOf().error(reason, typed.filter(isUrlWithCredentials));
-    return exitCodeOf(reason);
+    const code = exitCodeOf(reason);
+    return code === EXIT.usage && !isAddressLate(reason) ? usageCode : code;
   }
 }
 

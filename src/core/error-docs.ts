@@ -335,8 +335,4 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
     title: "The address is in use",
     doc: "Something already listens on `--listen` or `--peer-listen`, an outgoing connection is using the port, or `kv dev` may not bind it. The detail says which. Free the port or choose another.",
   },
-  "address-unavailable": {
-    title: "The address is not this machine's",
-    doc: "The host in `--listen` or `--peer-listen` does not resolve, or no interface has its address. That can pass after a boot, so the systemd unit starts the node again. If it lasts, correct the option.",
-  },
 };

@@ -100,7 +100,6 @@ export const ERRORS = {
   "directory-unusable": { status: undefined, outcome: "not-applied", retry: "no" },
   "disk-full": { status: undefined, outcome: "not-applied", retry: "after" },
   "address-in-use": { status: undefined, outcome: "not-applied", retry: "no" },
-  "address-unavailable": { status: undefined, outcome: "not-applied", retry: "after" },
 } as const satisfies Record<string, ErrorSpec>;
 
 export type ErrorCode = keyof typeof ERRORS;

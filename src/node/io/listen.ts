@@ -4,7 +4,6 @@ import { KvError } from "../../core/errors.ts";
 import { hasErrno } from "./files/has-errno.ts";
 
 const CONNECT_TIMEOUT_MS = 1_000;
-/** DHCP, a VPN or DNS may be late after a boot. A supervisor must then restart the node, unlike for a wrong option. */
 const NOT_YET = ["EADDRNOTAVAIL", "ENOTFOUND", "EAI_AGAIN"];
 const LOOPBACK = new Map([
   ["0.0.0.0", "127.0.0.1"],
@@ -14,7 +13,7 @@ const LOOPBACK = new Map([
 /**
  * Starts the server, and explains the cause if that fails.
  *
- * @throws KvError `address-in-use`, `address-unavailable`, `option-invalid`
+ * @throws KvError `address-in-use`, `option-invalid`
  */
 export async function listen(server: Server, address: Address): Promise<void> {
   const error = await new Promise<Error | undefined>((resolve) => {
@@ -33,13 +32,12 @@ export async function listen(server: Server, address: Address): Promise<void> {
     ? ". A port below 1024 needs CAP_NET_BIND_SERVICE, which `kv install` grants if you repeat it"
     : "";
   const detail = `cannot listen on ${addressText(address)}: ${error.message}${advice}`;
-  const isLate = NOT_YET.some((code) => hasErrno(error, code));
-  throw new KvError(
-    isLate ? "address-unavailable" : "option-invalid",
-    detail,
-    {},
-    { cause: error },
-  );
+  throw new KvError("option-invalid", detail, {}, { cause: error });
+}
+
+/** Whether `listen` failed on an address that may yet appear, because DHCP, a VPN or DNS can be late after a boot. */
+export function isAddressLate(error: unknown): boolean {
+  return error instanceof KvError && NOT_YET.some((code) => hasErrno(error.cause, code));
 }
 
 /**

@@ -90,7 +90,7 @@ describe.skipIf(!["systemd-analyze", "strace"].map(needs).every(Boolean))(
       },
     );
 
-    test("prevents a restart after an invalid option, but not after a failure to open the storage", async () => {
+    test("prevents a restart after an invalid option, but not after a late address or a failure to open the storage", async () => {
       const folder = temporaryFolder();
       const env = await environment(folder);
       const [kv = "", ...args] = directiveWords("ExecStart");
@@ -99,6 +99,10 @@ describe.skipIf(!["systemd-analyze", "strace"].map(needs).every(Boolean))(
 
       // A peer without an address is an invalid option.
       expect(directiveWords("RestartPreventExitStatus")).toEqual([exitCode({ KV_PEERS: "n1" })]);
+      // Without the unit's variable, the codes are those of 0.9.0.
+      expect(exitCode({ KV_PEERS: "n1", QUORATE_EX_CONFIG: "" })).toBe("2");
+      for (const QUORATE_EX_CONFIG of ["1", ""])
+        expect(exitCode({ KV_LISTEN: "192.0.2.1:7080", QUORATE_EX_CONFIG })).toBe("2");
       // "secret" is a file, so no data directory can be created below it.
       expect(exitCode({ KV_DATA: join(folder, "secret", "data") })).toBe("1");
     });

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { connect, createServer, type AddressInfo } from "node:net";
 import process from "node:process";
 import { onTestFinished, test, expect } from "vitest";
-import { listen } from "../../../src/node/io/listen.ts";
+import { isAddressLate, listen } from "../../../src/node/io/listen.ts";
 
 test("listen() fails with address-in-use and names the address if another server listens there", async () => {
   const [first, second] = [createServer(), createServer()];
@@ -15,10 +15,10 @@ test("listen() fails with address-in-use and names the address if another server
   });
 });
 
-test("an address that no interface has is not a wrong option, because it may appear later", async () => {
-  await expect(listen(createServer(), { host: "192.0.2.1", port: 0 })).rejects.toMatchObject({
-    code: "address-unavailable",
-  });
+test("an address that no interface has is an invalid option, but may appear later", async () => {
+  const failure = listen(createServer(), { host: "192.0.2.1", port: 0 });
+  await expect(failure).rejects.toMatchObject({ code: "option-invalid" });
+  await expect(failure).rejects.toSatisfy(isAddressLate);
 });
 
 // On macOS a server may listen on the port of an outgoing connection.

@@ -93,7 +93,6 @@ const EXPECTED: Readonly<Record<ErrorCode, number>> = {
   "directory-unusable": 1,
   "disk-full": 1,
   "address-in-use": 1,
-  "address-unavailable": 1,
 };
 
 test.for(Object.keys(ERRORS) as ErrorCode[])(
@@ -126,4 +125,11 @@ test("kv --help lists every exit code", async () => {
   for (const code of Object.values(EXIT)) {
     expect(stdout.toString()).toMatch(new RegExp(`^ +${code}  \\w`, "m"));
   }
+});
+
+test("a wrong option exits with 78 only under the systemd unit", async () => {
+  expect((await kv(["serve", "--mistyped"])).exitCode).toBe(2);
+  expect((await kv(["serve", "--mistyped"], { env: { QUORATE_EX_CONFIG: "1" } })).exitCode).toBe(
+    78,
+  );
 });
