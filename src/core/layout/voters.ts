@@ -116,7 +116,8 @@ function introduced(config: ClusterConfig, voters: Voters, change: IntroduceChan
   const next = { ...config, version: config.version + 1, layout, voters: new Map(nextVoters) };
   const { id, directory, ownAddress: address } = change;
   if (address === undefined) return next;
-  const succession = { id, former: voters.get(id), directory, address };
+  const former = voters.get(id) === directory ? undefined : voters.get(id);
+  const succession = { id, former, directory, address };
   return { ...next, replacements: withReplacement(config, succession) };
 }
 

@@ -97,10 +97,11 @@ export class VoterEnrolment extends Worker {
     const { voters } = configManager.current;
     for (const { id, address: before } of members) {
       const address = membership.addressOf(id);
-      const directory = membership.nodeInfoOf(id)?.directoryId;
+      const { directoryId: directory, ownAddress } = membership.nodeInfoOf(id) ?? {};
       const isProven = directory !== undefined && voters?.get(id) === directory;
       if (isProven && address !== undefined && addressText(address) !== addressText(before)) {
-        return { kind: "introduce", id, directory, address };
+        // Without `ownAddress`, a directory that it has replaced could connect from the address that it has left.
+        return { kind: "introduce", id, directory, address, ownAddress };
       }
     }
     return undefined;

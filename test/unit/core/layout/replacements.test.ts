@@ -1,14 +1,19 @@
 import { expect, test } from "vitest";
+import { parseAddress } from "../../../../src/core/address.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { clusterConfigJson } from "../../../../src/core/layout/config-json.ts";
 import { parseReplacements } from "../../../../src/core/layout/replacements.ts";
+import type { VoterChange } from "../../../../src/core/layout/voters.ts";
 import {
   isRemovalOf,
   refusalOfReplacedPeer,
 } from "../../../../src/core/membership/peer-rejection.ts";
+import { VoterEnrolment } from "../../../../src/node/cluster/config/voter-enrolment.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
+import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 const IDS = ["n1", "n2", "n3"].map(parseNodeId);
 const N2 = parseNodeId("n2");
@@ -56,6 +61,37 @@ test.each([
   ["an empty disk in the old machine", { a: "new:1" }, "b", "old:1", false],
 ])("%s (%o, %s at %s) is refused: %s", (_, successors, disk, address, isRefused) => {
   expect(isRemovalOf(N2, `refused: ${refusal(after(successors), disk, address)}`)).toBe(isRefused);
+});
+
+/** The configuration once n1 has seen n2 at a new address with this disk. */
+async function afterMove(config: ClusterConfig, disk: string): Promise<ClusterConfig> {
+  const time = new VirtualTime({ drain });
+  let current = config;
+  const enqueue = (change: VoterChange): Promise<ClusterConfig> =>
+    Promise.resolve((current = changedConfig(current, change)));
+  const modules = {
+    self: IDS[0],
+    clock: time.clock(),
+    changes: { drivesAutomaticChanges: true, enqueue },
+    configManager: { current },
+    membership: {
+      addressOf: (id: string) => (id === N2 ? parseAddress("moved:1") : undefined),
+      nodeInfoOf: () => ({ directoryId: idOf(disk), ownAddress: "moved:1" }),
+    },
+    isUp: () => true,
+    ownership: { resync: { probation: { isActive: false } } },
+    store: { directory: { state: { directoryId: idOf("1") } } },
+  };
+  new VoterEnrolment(modules as never).wake();
+  await time.advance(1);
+  expect(current.version).toBe(config.version + 1);
+  return current;
+}
+
+test("a replaced disk is refused at the address that its replacement has left", async () => {
+  const config = await afterMove(after({ a: "old:1" }), "a");
+  expect(refusal(config, "2", "old:1")).toContain("replaced by the node at moved:1");
+  expect((await afterMove(after({}), "2")).replacements).toBeUndefined();
 });
 
 test("replacements are stored only once the upgrade to 0.10.0 is finalised", () => {
