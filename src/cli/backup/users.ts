@@ -5,6 +5,7 @@ import { parseStoredUsers, type StoredUsers } from "../../core/access/stored-use
 import { userChanges } from "../../core/access/user-changes.ts";
 import { parseUsersJson, usersJson, type Users } from "../../core/access/users.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
+import { listed } from "../../health/names.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { Output } from "../output/output.ts";
 import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
@@ -54,7 +55,7 @@ export function userCount({ users }: Pick<Manifest, "users">): number {
 }
 
 /**
- * Checks that the users can be restored as the flags ask, or says that they will not be.
+ * Checks that the users can be restored as the flags ask and lists their changes, or says that they will not be restored.
  * @returns the step that restores them
  */
 export async function planUsers(
@@ -86,7 +87,14 @@ export async function planUsers(
     const advice = "Add --enable to confirm that it will refuse anonymous clients from then on.";
     throw new CliError(EXIT.conflict, "the cluster stores no users; nothing was restored", advice);
   }
-  restoredUsers(first, saved, flags);
+  const restored = restoredUsers(first, saved, flags);
+  const { caller } = store.replacedBy(first.users, restored);
+  for (const { audit, user, changed } of userChanges(first.users, restored)) {
+    if (user === caller?.name) continue;
+    const verb = audit === "user-added" ? "adds" : "removes";
+    const what = changed === undefined ? verb : `reverts the ${listed(changed)} of`;
+    await output.warn(`the restore ${what} the user '${user}'`);
+  }
   return async () => {
     await store.import((users) => restoredUsers({ ...first, users }, saved, flags));
     await output.note(`restored the backup's users: ${[...saved.keys()].join(", ")}`);

@@ -4,7 +4,7 @@ import type { Admin } from "../../client/admin.ts";
 import type { RequestOptions } from "../../client/calls/call-options.ts";
 import type { UserList } from "../../client/calls/user-calls.ts";
 import { parseStoredUsers, type StoredUsers } from "../../core/access/stored-users.ts";
-import { usersJson, type ListedUser, type Users } from "../../core/access/users.ts";
+import { usersJson, type ListedUser, type User, type Users } from "../../core/access/users.ts";
 import { hasCode, KvError, messageOf } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { sentChange } from "../interrupted-change.ts";
@@ -99,12 +99,7 @@ export class ClusterStore implements UserStore {
   /** Keeps the caller's user, because the tokens of the imported operators may have been lost with their cluster. */
   async import(edit: UsersEdit): Promise<void> {
     const stored = await this.read();
-    const token = this.#token ?? "";
-    const valid = new Set([...edit(stored.users, false).values()].map((it) => it.tokenSha256));
-    const replaced = [...stored.users.values()].filter(
-      ({ tokenSha256 }) => tokenSha256 !== undefined && !valid.has(tokenSha256),
-    );
-    const caller = replaced.find(({ tokenSha256 }) => tokenSha256 === hashOfToken(token));
+    const { replaced, caller } = this.replacedBy(stored.users, edit(stored.users, false));
     await this.#replace((users, isRetry) => {
       const edited = edit(users, isRetry);
       return caller === undefined ? edited : new Map(edited).set(caller.name, caller);
@@ -114,6 +109,19 @@ export class ClusterStore implements UserStore {
     const revoked = replaced.filter((user) => user !== caller).map(({ name }) => name);
     if (revoked.length > 0)
       await this.#output.warn(`these users' previous tokens no longer work: ${revoked.join(", ")}`);
+  }
+
+  /** The users whose tokens `after` lacks, and the caller if it is among them. Call `read` first. */
+  replacedBy(
+    before: Users,
+    after: Users,
+  ): { readonly replaced: readonly User[]; readonly caller: User | undefined } {
+    const valid = new Set([...after.values()].map((it) => it.tokenSha256));
+    const replaced = [...before.values()].filter(
+      ({ tokenSha256 }) => tokenSha256 !== undefined && !valid.has(tokenSha256),
+    );
+    const own = hashOfToken(this.#token ?? "");
+    return { replaced, caller: replaced.find(({ tokenSha256 }) => tokenSha256 === own) };
   }
 
   async #warnOfUnknownBuckets(before: Users, after: Users): Promise<void> {

@@ -30,7 +30,13 @@ test("backups and buckets change no access silently", async () => {
   const restore = `backup restore ${folder}/all`;
   expect(await run(restore)).toMatchObject(exitWith(0, "users are not restored"));
   expect(await run(`${restore} --include-users`)).toMatchObject(exitWith(4, "shop, team"));
-  await printed(run(`${restore} --include-users --existing replace --dry-run`));
+  await printed(run("user add newer --role reader"));
+  expect(await run(`${restore} --include-users --existing replace --dry-run`)).toMatchObject({
+    exitCode: 0,
+    stderr: expect.stringMatching(
+      /removes the user 'newer'.*reverts the token of the user 'shop'.*adds the user 'team'/s,
+    ) as string,
+  });
   expect(await accepted()).toEqual([false, true, false]);
   await printed(run(`${restore} --include-users --existing keep`));
   expect(await accepted()).toEqual([false, true, true]);
