@@ -147,7 +147,7 @@ export async function* checkRenewal(installation: Installation): AsyncGenerator<
   else if (undoesCaChange(offeredCas.map(factsOf), trusted.map(factsOf)))
     yield `The bundle's ${tlsCa} is older than the installed one. ${REBUILD}`;
   else if (revisionIn(source) < revisionIn(join(machine.root, CONFIG_FOLDER)))
-    yield `The bundle is older than the installed one. ${COPY_CURRENT}`;
+    yield `The bundle is older than the installed one. ${REBUILD}`;
 }
 
 /** Allows only the two steps of a rotation: a new secret with the installed one as the former, then no former one. */

@@ -6,7 +6,7 @@ import { certFileOf, DAY_MS, serversOf, type Server } from "./certificates.ts";
 import type { Context } from "./context.ts";
 import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
 import { openClusterClient, queryCluster } from "./cluster-state.ts";
-import { readInventory } from "./inventory.ts";
+import { readInventory, type Inventory } from "./inventory.ts";
 import { servedCertificate } from "./served-certificate.ts";
 
 export interface CertificateReport {
@@ -30,7 +30,7 @@ export interface CertificateReport {
 export async function reportCertificates(
   context: Context,
   warnDays: number,
-): Promise<readonly CertificateReport[]> {
+): Promise<{ readonly certificates: readonly CertificateReport[]; readonly inventory: Inventory }> {
   const { directory } = context;
   const before = await readInventory(directory);
   await using client = await openClusterClient(before, context);
@@ -51,7 +51,8 @@ export async function reportCertificates(
     reportsOf(otherProxies),
   ]);
   // A further host of nginx may be only a name that is used elsewhere.
-  return [...main, ...others.filter(({ servedExpiresAt }) => servedExpiresAt !== null)];
+  const serving = others.filter(({ servedExpiresAt }) => servedExpiresAt !== null);
+  return { certificates: [...main, ...serving], inventory };
 }
 
 type Subject = Pick<Server, "name" | "certFile" | "address"> & Partial<Server>;

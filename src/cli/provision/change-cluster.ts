@@ -9,7 +9,7 @@ import { refreshInitialUsers } from "./initial-users.ts";
 import { checkNodes, jsonText, readInventory, type Inventory } from "./inventory.ts";
 import { checkProfile, saveProfile } from "./operator-profile.ts";
 import { writeServiceConfigs } from "./service-configs.ts";
-import { checkSecrets, isSamePlace, writeBundles } from "./write-bundles.ts";
+import { checkSecrets, isSamePlace, writeBundles, writeRevisions } from "./write-bundles.ts";
 
 export interface Outcome {
   readonly inventory: Inventory;
@@ -41,7 +41,7 @@ async function withInventory<T extends { readonly inventory: Inventory }>(
 
 /**
  * Brings the inventory up to date with the cluster, edits it, and updates everything that is derived from it.
- * @param renewalDays renews all certificates. That must also work where the profile is another directory's.
+ * @param renewalDays renews all certificates. That neither reads nor changes a profile, because a cron job may run it.
  */
 export function changeCluster(
   edit: (current: ClusterState) => Promise<Inventory> | Inventory,
@@ -50,12 +50,9 @@ export function changeCluster(
 ): Promise<Outcome & { readonly state: ClusterState }> {
   const { directory, command, output, shell } = context;
   return withInventory(directory, async (before) => {
-    const { profile = before.profile } = command.optsWithGlobals<GlobalFlags>();
     const isRenewal = renewalDays !== undefined;
-    const savesProfile = await checkProfile(directory, profile, shell.env).then(
-      () => true,
-      (error: unknown) => (isRenewal ? false : Promise.reject(error)),
-    );
+    const { profile = before.profile } = isRenewal ? {} : command.optsWithGlobals<GlobalFlags>();
+    if (!isRenewal) await checkProfile(directory, profile, shell.env);
     await checkSecrets(directory, before);
     const secrets = [FILES.caKey, FILES.secret, FILES.operatorToken];
     for (const text of exposureWarnings(secrets.map((name) => directory.pathOf(name))))
@@ -64,7 +61,7 @@ export function changeCluster(
     const state = await queryCluster(client, before, context);
     const inventory = { ...(await edit(state)), profile };
     checkNodes(inventory.nodes);
-    await refreshInitialUsers(state.snapshot && client, context);
+    await refreshInitialUsers(state.snapshot && client, context, { savesFallback: !isRenewal });
     const identityOf = ({ certFile, hosts }: Server): string => [certFile, ...hosts].join();
     const issued = new Set(serversOf(state.inventory).map(identityOf));
     // A node that moves gets a later certificate, by which other copies of the directory can tell.
@@ -82,10 +79,12 @@ export function changeCluster(
       outdated,
     });
     await writeBundles(directory, inventory, before.nodes);
+    // The bundles may have a revoked token and former peers, so they must not outrank the installed ones.
+    if (!state.isTokenRejected) await writeRevisions(directory, inventory);
     const configs = await writeServiceConfigs(directory, inventory, output);
-    const kv = savesProfile
-      ? await saveProfile(directory, inventory, { before: before.nodes, env: shell.env })
-      : "kv";
+    const kv = isRenewal
+      ? "kv"
+      : await saveProfile(directory, inventory, { before: before.nodes, env: shell.env });
     return { inventory, kv, configs, state };
   });
 }

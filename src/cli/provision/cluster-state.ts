@@ -14,6 +14,7 @@ import { openClient } from "../open-client.ts";
 import { shellWord } from "../output/quoting.ts";
 import { explicitFlags } from "../settings/apply.ts";
 import { examine } from "../status/examine.ts";
+import { fallbackOf } from "../users/tokens.ts";
 import { canonicalHost, readCertificates } from "./bundle.ts";
 import { undoesCaChange } from "./ca-order.ts";
 import { certFileOf, factsIn, IMPLIED_HOSTS } from "./certificates.ts";
@@ -33,12 +34,16 @@ export interface ClusterState {
   readonly snapshot: ClusterSnapshot | undefined;
   /** The nodes, and "nginx", that serve a later certificate than the directory has. */
   readonly ahead: readonly string[];
+  /** No node has confirmed the directory, because its token is revoked or missing. */
+  readonly isTokenRejected?: boolean;
 }
 
-export function openClusterClient(
+export async function openClusterClient(
   { nodes }: Inventory,
   { directory, command }: Context,
 ): Promise<KvClient> {
+  // Whoever has moved the token away wants no copy here.
+  if (!directory.has(FILES.operatorToken)) await directory.remove(fallbackOf(FILES.operatorToken));
   const flag = (name: "cert" | "key" | "tokenFile"): string | undefined =>
     explicitFlags(command).get(name)?.toString();
   const ca = directory.pathOf(FILES.ca);
@@ -77,7 +82,12 @@ export async function queryCluster(
   });
   const state =
     snapshot === undefined
-      ? { inventory: await assumed(before, reports, context), snapshot, ahead: [] }
+      ? {
+          inventory: await assumed(before, reports, context),
+          snapshot,
+          ahead: [],
+          isTokenRejected: reports.some(rejectsToken),
+        }
       : await adopt(before, snapshot, context);
   if (proxyHosts === undefined) return state;
   const proxy = { ...before.proxy, hosts: [...new Set([...before.proxy.hosts, ...proxyHosts])] };
@@ -241,14 +251,15 @@ async function assumed(
   const members = [...before.members, ...joined];
   const ids = members.map(({ id }) => id).join(", ");
   const cause = reports.find(({ state }) => state !== "unreachable") ?? reports[0];
-  const advice =
-    cause?.state === "refused" && !/certificate/i.test(cause.reason ?? "")
-      ? ". Pass a current token with --token-file."
-      : "";
+  const advice = reports.some(rejectsToken) ? ". Pass a current token with --token-file." : "";
   await output.warn(
     `assuming that the members are ${ids}, because no node confirmed them (${cause?.endpoint}: ${cause?.reason ?? "not ready"})${advice}`,
   );
   return { ...before, members };
+}
+
+function rejectsToken({ state, reason }: EndpointReport): boolean {
+  return state === "refused" && !/certificate/i.test(reason ?? "");
 }
 
 /** @returns undefined unless nginx serves a later certificate than the directory has */

@@ -11,7 +11,7 @@ import { ClusterDirectory, FILES, REBUILD } from "./cluster-directory.ts";
 import { checkNodes, jsonText, type Inventory } from "./inventory.ts";
 import { checkProfile, saveProfile } from "./operator-profile.ts";
 import { writeServiceConfigs } from "./service-configs.ts";
-import { writeBundles } from "./write-bundles.ts";
+import { writeBundles, writeRevisions } from "./write-bundles.ts";
 
 /** @returns the `kv` command line that selects the cluster */
 export function createCluster(inventory: Inventory, context: Context): Promise<string> {
@@ -71,6 +71,7 @@ export async function writeDerivedFiles(
   output: Context["output"],
 ): Promise<void> {
   await writeBundles(draft, inventory, []);
+  await writeRevisions(draft, inventory);
   await writeServiceConfigs(draft, inventory, output);
   await draft.write(FILES.inventory, jsonText(inventory));
 }

@@ -31,6 +31,7 @@ interface Context {
 export async function refreshInitialUsers(
   client: KvClient | undefined,
   { directory, output, shell }: Context,
+  { savesFallback }: { readonly savesFallback: boolean },
 ): Promise<void> {
   const stored = client && (await storedUsers(client, shell.signal));
   const known = [...(stored ?? (await readUsers(directory.pathOf(FILES.initialUsers)))).values()];
@@ -47,7 +48,7 @@ export async function refreshInitialUsers(
       await output.warn(`the token in ${path} is revoked: replace or delete that file`);
     } else {
       users.set(owner.name, owner);
-      if (owner.role === "operator") await saveFallback(path, token);
+      if (savesFallback && owner.role === "operator") await saveFallback(path, token);
     }
   }
   // A node does not start without an operator.

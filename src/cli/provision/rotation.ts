@@ -29,7 +29,7 @@ import type { Context } from "./context.ts";
 import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
 import { bundleIdOf, secretsIn, servedBy, type ClusterState } from "./cluster-state.ts";
 import { restartStep, updateStep } from "./install-steps.ts";
-import type { Inventory, InventoryNode } from "./inventory.ts";
+import { isMember, type Inventory, type InventoryNode } from "./inventory.ts";
 
 /** Clients hold causal contexts, session tokens and cursors that the former secret has signed. */
 const RETIRE_AFTER_SECONDS = 86_400;
@@ -63,6 +63,8 @@ interface Survey {
   readonly running: readonly Running[];
   /** The nodes whose state is unknown, each with the reason. */
   readonly unknown: ReadonlyMap<string, string>;
+  /** Those of them that respond and are members or have a bundle. They cannot be left out. */
+  readonly unreported: readonly string[];
 }
 
 /** Advances the directory as far as is safe. @returns what the operator does next */
@@ -71,7 +73,7 @@ export async function rotate(flags: RotateFlags, context: Context): Promise<Prog
   let gate: Progress | undefined;
   const { state, configs } = await changeCluster(async (found) => {
     const survey = surveyOf(found, flags);
-    await start(directory, found.inventory, flags.start ?? []);
+    if (flags.start !== undefined) await start(survey, flags.start, context);
     if ((await pendingWork(survey, flags, directory)) === undefined)
       gate = await advance(survey, flags, context);
     return found.inventory;
@@ -110,31 +112,46 @@ function surveyOf({ inventory, snapshot }: ClusterState, { without = [] }: Rotat
       unknown.set(id, "was set up by hand, so change its files yourself");
     else running.push({ ...loaded, tls: loaded.tls, node, report });
   }
-  const active = running.find(({ node }) => without.includes(node.id))?.node.id;
+  for (const { node } of running) unknown.delete(node.id);
+  const responding = snapshot.nodes
+    .filter(({ status }) => status !== null)
+    .map(bundleIdOf)
+    .filter((id) => isMember(inventory, id) || inventory.nodes.some((node) => node.id === id));
+  const active = responding.find((id) => without.includes(id));
   if (active !== undefined)
     throw new CliError(
       EXIT.usage,
       `${active} is running, so it cannot be left out`,
       "Omit it from --without.",
     );
-  for (const id of [...without, ...running.map(({ node }) => node.id)]) unknown.delete(id);
-  return { inventory, snapshot, running, unknown };
+  // Every gate would pass, and the secret and the CA's key that the members use would be erased.
+  if (inventory.members.every(({ id }) => without.includes(id)))
+    throw new CliError(EXIT.usage, "--without leaves no member", "Start the members first.");
+  for (const id of without) unknown.delete(id);
+  const unreported = responding.filter((id) => unknown.has(id));
+  return { inventory, snapshot, running, unknown, unreported };
 }
 
+/** Starts the kinds that have not begun. */
 async function start(
-  directory: ClusterDirectory,
-  { name }: Inventory,
-  kinds: NonNullable<RotateFlags["start"]>,
+  { inventory: { name }, unreported }: Survey,
+  wanted: NonNullable<RotateFlags["start"]>,
+  { directory, output }: Context,
 ): Promise<void> {
-  const marks = { secret: [FILES.formerSecret], ca: [FILES.nextCaKey, FILES.formerCa] };
-  const begun = kinds.find((kind) => marks[kind].some((file) => directory.has(file)));
-  if (begun !== undefined) {
-    const advice = `Continue with \`kv rotate ${shellWord(directory.path)}\`.`;
+  if (unreported.length > 0)
     throw new CliError(
       EXIT.conflict,
-      `the rotation of the ${begun === "ca" ? "CA" : begun} has already started`,
-      advice,
+      `cannot start, because no certificates are reported by ${listed(unreported)}`,
+      "Upgrade every node to 0.10.0 or later first, and use an operator's token.",
     );
+  const marks = { secret: [FILES.formerSecret], ca: [FILES.nextCaKey, FILES.formerCa] };
+  const kinds = wanted.filter((kind) => !marks[kind].some((file) => directory.has(file)));
+  const begun = wanted.find((kind) => !kinds.includes(kind));
+  if (begun !== undefined) {
+    const message = `the rotation of the ${begun === "ca" ? "CA" : begun} has already started`;
+    const advice = `Continue with \`kv rotate ${shellWord(directory.path)}\`.`;
+    if (kinds.length === 0) throw new CliError(EXIT.conflict, message, advice);
+    await output.warn(`${message}, and continues`);
   }
   if (kinds.includes("ca")) await addNextCa(directory, name);
   if (!kinds.includes("secret")) return;
@@ -145,14 +162,16 @@ async function start(
 
 /** @returns undefined if every node has completed the directory's stage */
 async function pendingWork(
-  { running, snapshot, unknown }: Survey,
+  { running, snapshot, unknown, unreported }: Survey,
   { acceptDowntime = false }: RotateFlags,
   directory: ClusterDirectory,
 ): Promise<Progress | undefined> {
   if (unknown.size > 0) {
     const reasons = [...unknown].map((entry) => entry.join(" ")).join("; ");
     return waiting(`Waiting: ${reasons}.`, [
-      `# Repeat this command. Only if that will not change, add --without ${[...unknown.keys()].join()}.`,
+      unreported.length > 0
+        ? `# Upgrade ${listed(unreported)}, or use an operator's token. Then repeat this command.`
+        : `# Repeat this command. Only if that will not change, add --without ${[...unknown.keys()].join()}.`,
     ]);
   }
   const secrets = (await secretsIn(directory)).join();

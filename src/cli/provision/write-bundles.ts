@@ -35,7 +35,7 @@ export async function checkSecrets(
   }
 }
 
-/** Writes all but the certificates. In node.json, only `peers` and the addresses of a node that has moved change. */
+/** Writes all but the certificates and the revision. In node.json, only `peers` and the addresses of a node that has moved change. */
 export async function writeBundles(
   directory: ClusterDirectory,
   inventory: Inventory,
@@ -69,8 +69,14 @@ export async function writeBundles(
       ...(hasMoved && own),
     };
     await directory.write(file, jsonText({ ...options, peers: peersOf(inventory, node) }));
-    await writeRevision(directory, node.id);
   }
+}
+
+export async function writeRevisions(
+  directory: ClusterDirectory,
+  { nodes }: Inventory,
+): Promise<void> {
+  for (const { id } of nodes) await writeRevision(directory, id);
 }
 
 /** The revision rises with each change, also if the clock goes back, so that `kv install` can refuse an earlier copy. */

@@ -67,6 +67,13 @@ test("an emptied node accepts no token that was revoked before its bundle was up
     await expectRevoked(file);
 });
 
+test("a renewal adds no copy of the token, and keeps the revision if the token is revoked", async () => {
+  const { sh } = await oneNode();
+  await sh("rm prod/*.fallback; kv cert renew prod; test ! -e prod/operator.token.fallback");
+  await sh("kv user set operator --new-token > new.token; cp prod/n1/revision revision");
+  expect(await sh("kv cert renew prod; cmp revision prod/n1/revision")).toContain("current token");
+});
+
 test("a short secret is reported, and so is a key that every account can reach and read", async () => {
   const { sh, start, kill } = await oneNode();
   expect(

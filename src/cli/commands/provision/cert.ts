@@ -13,7 +13,7 @@ import type { Context } from "../../provision/context.ts";
 import { ClusterDirectory, FILES } from "../../provision/cluster-directory.ts";
 import type { ClusterState } from "../../provision/cluster-state.ts";
 import { installStep, stepsText, updateStep } from "../../provision/install-steps.ts";
-import type { Inventory } from "../../provision/inventory.ts";
+import { isMember, type Inventory } from "../../provision/inventory.ts";
 import type { Shell } from "../../shell.ts";
 
 const DIRECTORY = "the directory that `kv init` created";
@@ -59,11 +59,13 @@ export function addCertCommands(program: KvCommand, shell: Shell): void {
 
 async function show(context: Context, flags: { readonly warnDays: number }): Promise<number> {
   const { directory, output } = context;
-  const certificates = await reportCertificates(context, flags.warnDays).catch((error: unknown) => {
-    // For this command, an outdated directory is a finding.
-    if (!(error instanceof CliError) || error.exitCode !== EXIT.conflict) throw error;
-    throw new CliError(EXIT.checkFailed, error.message, error.advice);
-  });
+  const { certificates, inventory } = await reportCertificates(context, flags.warnDays).catch(
+    (error: unknown) => {
+      // For this command, an outdated directory is a finding.
+      if (!(error instanceof CliError) || error.exitCode !== EXIT.conflict) throw error;
+      throw new CliError(EXIT.checkFailed, error.message, error.advice);
+    },
+  );
   const rows = certificates.map(({ name, address, expiresAt, servedExpiresAt, state }) => [
     name,
     address ?? "-",
@@ -73,7 +75,7 @@ async function show(context: Context, flags: { readonly warnDays: number }): Pro
   const head = ["NAME", "ADDRESS", "FILE EXPIRES", "SERVED EXPIRES", "STATE"];
   await output.list({ certificates }, certificates, () => output.table(head, rows));
   const problems = certificates.filter(({ state }) => state !== "ok");
-  for (const advice of new Set(problems.map((one) => adviceFor(one, directory))))
+  for (const advice of new Set(problems.map((one) => adviceFor(one, directory, inventory))))
     await output.warn(advice);
   // Only a warning, because the CA's key may be kept offline.
   await readCa(directory).catch((error: unknown) =>
@@ -87,12 +89,14 @@ async function show(context: Context, flags: { readonly warnDays: number }): Pro
 function adviceFor(
   { name, address, state, reason }: CertificateReport,
   directory: ClusterDirectory,
+  inventory: Inventory,
 ): string {
   const path = shellWord(directory.path);
   const place = address === null ? undefined : parseAddress(address);
   if (state === "unreachable") {
     const gone = name === "nginx" ? place?.host : name;
-    return `cannot check ${name}: ${reason}. Start it, or if it is gone: kv init ${path} --forget ${gone}`;
+    const flags = isMember(inventory, name) ? `--replace ${name}=HOST` : `--forget ${gone}`;
+    return `cannot check ${name}: ${reason}. Start it, or if it is gone: kv init ${path} ${flags}`;
   }
   if (state === "missing") {
     const command = directory.has(FILES.caKey) ? `kv init ${path} --update` : `kv rotate ${path}`;

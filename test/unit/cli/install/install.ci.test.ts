@@ -116,7 +116,7 @@ describe.skipIf(!needs("openssl"))("kv install", () => {
     await machine.install();
     setOptions({});
     machine.write("bundle/revision", "2027-01-01T00:00:00.000Z a\n");
-    await expectRefusal(/bundle is older than the installed one/);
+    await expectRefusal(/older than the installed one. Use the cluster's current directory/);
     rmSync(join(machine.root, "bundle/revision"));
     await expectRefusal(/bundle is older than the installed one/);
     expect(await machine.install({ skipCheck: "certificate" })).toContain(

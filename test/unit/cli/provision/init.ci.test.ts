@@ -241,6 +241,22 @@ describe("a later call", () => {
     });
   });
 
+  test("of `kv cert renew` creates no profile, and keeps the inventory's", async () => {
+    await run("profile save other -b carts");
+    await run("profile rm prod");
+    const before = [read(PROFILES), read("inventory.json")];
+    await run("cert renew DIR");
+    await run("cert renew DIR --profile other");
+    expect([read(PROFILES), read("inventory.json")]).toEqual(before);
+  });
+
+  test("deletes the copy of a token that was moved away", async () => {
+    const token = read("operator.token").trim();
+    rmSync(join(prod, "operator.token"));
+    await run("cert renew DIR");
+    expect(Object.values(contents()).join()).not.toContain(token);
+  });
+
   test("of `kv rotate` changes nothing while no node responds", async () => {
     const before = contents();
     expect(await run("rotate DIR --start secret,ca", 8)).toContain("no node has reported");
@@ -271,7 +287,7 @@ describe("a later call", () => {
   });
 
   test("of `kv cert show` fails for an unreachable node, and for a certificate that expires soon", async () => {
-    expect(await run("cert show DIR", 9)).toContain("cannot check n1");
+    expect(await run("cert show DIR", 9)).toMatch(/cannot check n1.*--replace n1=HOST/);
     await run("cert renew DIR --days 20");
     expect(await run("cert show DIR", 9)).toMatch(/nginx .*expiring/);
     write("ca.key", read("nginx.key"));
