@@ -53,7 +53,8 @@ export function changeCluster(
     const isRenewal = renewalDays !== undefined;
     const { profile = before.profile } = isRenewal ? {} : command.optsWithGlobals<GlobalFlags>();
     if (!isRenewal) await checkProfile(directory, profile, shell.env);
-    await checkSecrets(directory, before);
+    // A renewal needs no secret, which may be kept in a vault. The bundles then keep theirs.
+    if (!isRenewal || directory.has(FILES.secret)) await checkSecrets(directory, before);
     const secrets = [FILES.caKey, FILES.secret, FILES.operatorToken];
     for (const text of exposureWarnings(secrets.map((name) => directory.pathOf(name))))
       await output.warn(text);

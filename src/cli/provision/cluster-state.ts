@@ -196,7 +196,9 @@ async function checkCurrent(
     return loaded === undefined || status?.role === "coordinator" ? [] : { node, ...loaded };
   });
   for (const { node, secrets: inUse, nextSecrets = [], tls } of members) {
-    if ([inUse[0], nextSecrets[0]].some((it) => it !== undefined && !secrets.includes(it))) {
+    const isLacking = (it: string | undefined): boolean =>
+      it !== undefined && !secrets.includes(it);
+    if (directory.has(FILES.secret) && [inUse[0], nextSecrets[0]].some(isLacking)) {
       const byHand = `If you are changing the secret by hand, keep the old one in ${FILES.formerSecret} until every node has restarted.`;
       throw new CliError(
         EXIT.conflict,
@@ -219,7 +221,7 @@ async function checkCurrent(
 /** The fingerprints of the directory's secrets, as a node reports them. */
 export async function secretsIn(directory: ClusterDirectory): Promise<readonly string[]> {
   const texts = [
-    await directory.read(FILES.secret),
+    await directory.readOptional(FILES.secret),
     await directory.readOptional(FILES.formerSecret),
   ];
   return secretFingerprints(texts.flatMap((text) => text?.trim() ?? []));

@@ -44,7 +44,7 @@ export async function writeBundles(
   const isRotating = directory.has(FILES.formerSecret);
   const shared = [
     ...(isRotating ? [FILES.formerSecret] : []),
-    FILES.secret,
+    ...(directory.has(FILES.secret) ? [FILES.secret] : []),
     FILES.ca,
     FILES.initialUsers,
   ];

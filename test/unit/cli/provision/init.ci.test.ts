@@ -133,6 +133,15 @@ test("a renewal changes only certificates, and an old CA stays compatible with t
   expect(await run("cert renew DIR")).not.toContain("The CA was renewed");
 });
 
+test("a renewal needs no secret, and leaves those of the bundles", async () => {
+  await run(`init DIR ${await idleNode()}`);
+  const [secret, before] = [read("n1/secret"), read("n1/node.pem")];
+  rmSync(join(prod, "secret"));
+  await run("cert renew DIR");
+  expect(read("n1/node.pem")).not.toBe(before);
+  expect(read("n1/secret")).toBe(secret);
+});
+
 test("in a CA rotation, the new CA signs, and a deleted key is replaced", async () => {
   await run(`init DIR ${await idleNode()}`);
   await run("init DIR/next 192.0.2.1");
