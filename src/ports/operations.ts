@@ -2,7 +2,7 @@ import type { BucketProperties, Durability } from "../core/buckets/bucket.ts";
 import type { Explanation } from "../core/explain/explanation.ts";
 import type { KvError, Outcome } from "../core/errors.ts";
 import type { HlcTimestamp } from "../core/hlc.ts";
-import type { BucketName, Key, WriteId, NodeId } from "../core/ids.ts";
+import type { BucketName, Key, WriteId } from "../core/ids.ts";
 import type { IdCircumstances } from "../core/attempts/id-policy.ts";
 import type { Epoch } from "../core/layout/layout.ts";
 import type { Member } from "../core/layout/member.ts";
