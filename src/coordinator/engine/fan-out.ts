@@ -11,7 +11,7 @@ import { FanOutMonitor } from "./fan-out-monitor.ts";
 import type { Hedging } from "./hedging.ts";
 import type { Outbox } from "./outbox.ts";
 import { precedesWrite, type Phase, type Recipient } from "./phase.ts";
-import { cachedCosts, queryOrder } from "./replica-order.ts";
+import { queryOrder, SharedOrder } from "./replica-order.ts";
 import {
   hasResponded,
   noteResponse,
@@ -116,14 +116,17 @@ export class FanOut<I, T> implements Scheduled {
     const { deadline, rounds, traced } = this.#outbox;
     const { keepsOrder = false, name, usesDigests = false } = this.phase;
     const now = this.#begunAt;
-    const costs = rounds.length > 1 ? cachedCosts(replicas) : replicas;
+    let order: SharedOrder | undefined;
     const isLate = now >= deadline;
     let singles = 0;
     let isWatched = this.#maySplit;
     for (const round of rounds) {
       const hasSpares = round.first < round.replicas.length;
       if (!keepsOrder && (hasSpares || usesDigests))
-        round.replicas = queryOrder(costs, round.replicas);
+        round.replicas =
+          rounds.length === 1
+            ? queryOrder(replicas, round.replicas)
+            : (order ??= new SharedOrder(replicas)).of(round.replicas);
       // The timer is needed only if a replica is left to hedge with, or the quorum may stop waiting for slow ones.
       isWatched ||= hasSpares || round.quorum.noteLongDelay !== undefined;
       if (round.deadline.batch === undefined) singles += 1;
@@ -295,9 +298,12 @@ export class FanOut<I, T> implements Scheduled {
   /** A message may get its response synchronously, and any fallback requests then join the queue. */
   #sendQueued(): void {
     this.#isSending = true;
-    for (let next = this.#queued.shift(); next !== undefined; next = this.#queued.shift())
-      this.#send(next);
-    this.#isSending = false;
+    try {
+      for (let next = this.#queued.shift(); next !== undefined; next = this.#queued.shift())
+        this.#send(next);
+    } finally {
+      this.#isSending = false;
+    }
   }
 
   #send(message: Message<I, T>): void {

@@ -14,19 +14,33 @@ export function proposingOrder(replicas: Replicas, list: readonly NodeId[]): rea
 const TIE_BREAK = 1e-9;
 
 /**
- * For ordering many replica sets at one moment. Each node's cost is computed once, and ties are broken alike for all
+ * Orders many replica sets for reads at one moment. Each node's cost is computed once, and ties are broken alike for all
  * sets, so that keys with the same replicas share their messages.
  */
-export function cachedCosts(replicas: Replicas): Pick<Replicas, "cost"> {
-  const costs = new Map<NodeId, number>();
-  return {
-    cost(node) {
-      let cost = costs.get(node);
-      if (cost === undefined)
-        costs.set(node, (cost = replicas.cost(node, "read") + costs.size * TIE_BREAK));
-      return cost;
-    },
-  };
+export class SharedOrder {
+  readonly #replicas: Pick<Replicas, "cost">;
+  readonly #costs = new Map<NodeId, number>();
+  #last: readonly NodeId[] = [];
+
+  constructor(replicas: Pick<Replicas, "cost">) {
+    this.#replicas = replicas;
+  }
+
+  of(list: readonly NodeId[]): readonly NodeId[] {
+    // With as many nodes as replicas, all sets are equal.
+    let isSame = list.length === this.#last.length;
+    for (const node of list) isSame &&= this.#last.includes(node);
+    if (!isSame) this.#last = queryOrder(this, list);
+    return this.#last;
+  }
+
+  cost(node: NodeId): number {
+    const costs = this.#costs;
+    let cost = costs.get(node);
+    if (cost === undefined)
+      costs.set(node, (cost = this.#replicas.cost(node, "read") + costs.size * TIE_BREAK));
+    return cost;
+  }
 }
 
 /**

@@ -167,7 +167,7 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
    * @param shared the message, if it had several keys; it already records its own result
    */
   receive(node: NodeId, response: ReplicaResponse<T>, now: Instant, shared?: SentRequest): void {
-    const request = this.#requestTo(node);
+    const request = shared && this.requests.includes(shared) ? shared : this.#requestTo(node);
     if (request !== shared && hasResponded(request)) return;
     const judged = this.quorum.classify?.(response, now) ?? response;
     if (request !== shared) noteResponse(request, judged, now);

@@ -1,3 +1,4 @@
+import { writeIdOf } from "../../support/virtual/virtual-cluster.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 
@@ -33,7 +34,9 @@ export const CLOCKS: readonly Schedule[] = [
       const stage = await Stage.open({ nodes: 4, wallOffsetsMs: [10_000, 0, 0, 0] });
       const { cluster, a, b, c, key } = stage;
       const missed = stage.hold({ kind: "write", leg: "request", to: b.id });
-      await cluster.run(stage.put(c, key, "for a second", { ttlSeconds: 1 }));
+      // The second round asks A again only for a small record.
+      const large = "for a second".padEnd(20_000, ".");
+      await cluster.run(stage.put(c, key, large, { ttlSeconds: 1, writeId: writeIdOf("large") }));
       missed.drop();
       stage.expect(a.record(key) !== undefined, "A stores the record.");
       stage.expect(b.record(key) === undefined, "B missed the write, so D needs a second round.");

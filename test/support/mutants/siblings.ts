@@ -1,6 +1,5 @@
 import type { Edit, Mutant } from "./mutant.ts";
 
-/** Mutants of siblings: tracking concurrent versions, and which ones a write supersedes. */
 /** For bugs that need two concurrent versions of one actor, which sub-actors make rare. */
 const WITHOUT_SUB_ACTORS: Edit = {
   file: "src/core/version/siblings/successor",
@@ -8,6 +7,7 @@ const WITHOUT_SUB_ACTORS: Edit = {
   replace: "if (true)",
 };
 
+/** Mutants of siblings: tracking concurrent versions, and which ones a write supersedes. */
 export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   "actor-not-renewed": {
     breaks: "a node that may have lost versions that it created keeps its actor id",
@@ -113,6 +113,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/siblings/siblings-sequencer",
     find: "const record = successor(plan.key, before, write)",
     replace: "const record = successor(plan.key, undefined, write)",
+    also: [WITHOUT_SUB_ACTORS],
   },
   "deduplication-drops-siblings": {
     breaks:
@@ -122,6 +123,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     find: "return [...merged.values()];",
     replace:
       "const all = [...merged.values()]; const newest = new Map(); for (const { version: v } of all.flatMap((it) => it.siblings)) newest.set(v.writeId, Math.max(newest.get(v.writeId) ?? 0, v.timestamp)); return all.map((it) => { const older = it.siblings.filter((s) => newest.get(s.version.writeId) > s.timestamp); const discarded = Math.max(it.discarded, ...older.map((s) => s.timestamp)); return { ...it, discarded, siblings: it.siblings.filter((s) => s.timestamp > discarded) }; });",
+    also: [WITHOUT_SUB_ACTORS],
   },
   "dots-reused-after-data-loss": {
     breaks:

@@ -30,7 +30,8 @@ export const REUSED_NAMES: readonly Schedule[] = [
       const { cluster, a, c } = stage;
       const coordinator = await cluster.coordinator();
       stage.hold({ kind: ["write", "repair"], leg: "request", from: a.id, to: c.id }).drop();
-      await cluster.run(a.put("k", "old", { bucket }));
+      // The read keeps a large record from its first round, but would fetch a small one again.
+      await cluster.run(a.put("k", "old".padEnd(20_000, "."), { bucket }));
       await stage.advance(50);
       // No member waits for the operations of a coordinator-only node before it releases a name.
       const late = stage.hold({ kind: ["read", "digest"], leg: "response", to: coordinator.id });
