@@ -37,6 +37,18 @@ export const METRICS = {
     help: "Client operations in flight",
     labels: [],
   },
+  queuedRequests: {
+    kind: "gauge",
+    name: "kv_queued_requests",
+    help: "Client requests that wait for admission",
+    labels: [],
+  },
+  shedRequests: {
+    kind: "counter",
+    name: "kv_shed_requests_total",
+    help: "Client requests and TLS handshakes refused because the node was overloaded",
+    labels: ["kind"],
+  },
   problems: {
     kind: "counter",
     name: "kv_problems_total",

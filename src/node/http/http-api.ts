@@ -10,6 +10,7 @@ import { CLUSTER_HEADER } from "../../core/node-routes.ts";
 import type { NodeView } from "../../ports/node-view.ts";
 import { certificateRejection, type Certificates } from "../io/certificates.ts";
 import { listen } from "../io/listen.ts";
+import { watchUtilisation } from "../io/process-metrics.ts";
 import type { AccessGate } from "./access/access-gate.ts";
 import { AuditLog } from "./access/audit-log.ts";
 import { accessRefusal } from "./response/node-report.ts";
@@ -37,6 +38,7 @@ import {
 } from "./request/request-head.ts";
 import { readBody } from "./request-body.ts";
 import { originForm } from "./request/target.ts";
+import { LoadShedder } from "./overload/load-shedder.ts";
 import { ParseErrors } from "./parse-errors.ts";
 import { UserRates } from "./access/user-rates.ts";
 import { SendTimes, type SharedArrival } from "./request/send-times.ts";
@@ -73,7 +75,7 @@ export interface HttpApiOptions
   readonly requestTimeoutMaxMs: number;
 }
 
-interface HttpApiModules extends Omit<RouteModules, "dates" | "requestTimeoutMaxMs"> {
+interface HttpApiModules extends Omit<RouteModules, "dates" | "requestTimeoutMaxMs" | "shedder"> {
   /** The clock of `operations`. */
   readonly clock: Clock;
   /** Undefined if the node has no console. */
@@ -106,6 +108,7 @@ interface HttpApiModules extends Omit<RouteModules, "dates" | "requestTimeoutMax
 export class HttpApi {
   readonly #options: HttpApiOptions;
   readonly #modules: RouteModules & HttpApiModules;
+  readonly #shedder: LoadShedder;
   readonly #server: Server;
   /** The same as `#server`, unless the member has workers. */
   readonly #listener: NetServer;
@@ -137,8 +140,10 @@ export class HttpApi {
   private constructor(options: HttpApiOptions, modules: HttpApiModules) {
     this.#options = options;
     const { requestTimeoutMaxMs } = options;
+    this.#shedder = new LoadShedder(options, { ...modules, utilisation: watchUtilisation() });
     this.#modules = {
       ...modules,
+      shedder: this.#shedder,
       dates: new HttpDates(() => modules.clock.wallMs()),
       requestTimeoutMaxMs,
     };
@@ -205,6 +210,7 @@ export class HttpApi {
     });
     const before = this.#connections.get(request.socket);
     this.#connections.set(request.socket, exchange);
+    exchange.reusesConnection = before !== undefined;
     if (this.#draining) {
       // For a relayed request, the worker closes the client's connection. Only a streamed response must be ended here.
       if (relayed === undefined) this.#closeAfter(exchange);
@@ -433,8 +439,10 @@ export class HttpApi {
     };
     const requestCert = tlsClients === "verified";
     const allowPlaintext = this.#allowPlaintext;
+    const schedule = (socket: Socket, begin: () => void): void =>
+      this.#shedder.queueHandshake({ begin, close: () => socket.destroy() });
     return (
-      certificates?.createServer({ ...options, allowPlaintext, requestCert }) ??
+      certificates?.createServer({ ...options, allowPlaintext, requestCert }, schedule) ??
       createServer(options)
     );
   }
@@ -475,6 +483,7 @@ export class HttpApi {
   }
 
   #enforceLimits(): void {
+    this.#server.on("connection", () => this.#shedder.accepted());
     this.#server.maxConnections = this.#options.clientConnectionsMax;
     // By default node:http silently drops headers beyond a certain number. Here only their total size is bounded.
     this.#server.maxHeadersCount = 0;

@@ -121,13 +121,17 @@ export class Certificates {
    * without a valid client certificate, so that the client can get an error message. The caller must check {@link
    * certificateRejection}.
    */
-  createServer({ allowPlaintext, ...options }: CertifiedServerOptions): Server {
+  createServer(
+    { allowPlaintext, ...options }: CertifiedServerOptions,
+    schedule?: ScheduleHandshake,
+  ): Server {
     const server = createServer({
       ...options,
       ...this.#credentials,
       handshakeTimeout: options.headersTimeout,
       rejectUnauthorized: false,
     });
+    if (schedule !== undefined) deferHandshakes(server, schedule);
     if (allowPlaintext) acceptPlaintext(server, { waitMs: options.headersTimeout });
     this.#servers.push(server);
     return server;
@@ -300,13 +304,7 @@ const TLS_HANDSHAKE = 22;
  * must expect sockets that are not TLSSockets.
  */
 function acceptPlaintext(server: Server, { waitMs }: { readonly waitMs: number }): void {
-  // node:tls starts the handshake in its `connection` listener. Replace that with one that first peeks at a byte.
-  const [beginTls, ...others] = server.listeners("connection");
-  assert(
-    beginTls !== undefined && others.length === 0,
-    "the server has only its own connection listener",
-  );
-  server.removeAllListeners("connection");
+  const beginTls = takeHandshakeListener(server);
   server.on("connection", (socket: Socket) => {
     const giveUp = (): void => void socket.destroy();
     socket.setTimeout(waitMs);
@@ -318,9 +316,29 @@ function acceptPlaintext(server: Server, { waitMs }: { readonly waitMs: number }
       socket.off("timeout", giveUp).setTimeout(0);
       if (!(first instanceof Uint8Array)) return giveUp();
       socket.unshift(first);
-      if (first[0] === TLS_HANDSHAKE) beginTls.call(server, socket);
+      if (first[0] === TLS_HANDSHAKE) beginTls(socket);
       else server.emit("secureConnection", socket);
       socket.off("error", giveUp);
     });
   });
+}
+
+/** Decides when the handshake of a new connection begins. */
+type ScheduleHandshake = (socket: Socket, begin: () => void) => void;
+
+function deferHandshakes(server: Server, schedule: ScheduleHandshake): void {
+  const beginTls = takeHandshakeListener(server);
+  server.on("connection", (socket: Socket) => {
+    // An error without a listener would end the process.
+    socket.on("error", () => {});
+    schedule(socket, () => (socket.readable ? beginTls(socket) : void socket.destroy()));
+  });
+}
+
+/** node:tls starts the handshake in its `connection` listener. Removes that, so that the caller can replace it. */
+function takeHandshakeListener(server: Server): (socket: Socket) => void {
+  const [beginTls, ...others] = server.listeners("connection");
+  assert(beginTls !== undefined && others.length === 0, "the server has one connection listener");
+  server.removeAllListeners("connection");
+  return (socket) => void beginTls.call(server, socket);
 }

@@ -1,4 +1,4 @@
-import { constants, PerformanceObserver } from "node:perf_hooks";
+import { constants, performance, PerformanceObserver } from "node:perf_hooks";
 import process from "node:process";
 import { Counter, Gauge, Histogram, type Registry } from "prom-client";
 
@@ -127,5 +127,15 @@ export function watchPauses(): () => Pauses {
     const pauses = { stallMs, collections: collections.splice(0) };
     stallMs = 0;
     return pauses;
+  };
+}
+
+/** @returns a function that gives the share of the time since its previous call in which the event loop was busy */
+export function watchUtilisation(): () => number {
+  let previous = performance.eventLoopUtilization();
+  return () => {
+    const before = previous;
+    previous = performance.eventLoopUtilization();
+    return performance.eventLoopUtilization(previous, before).utilization;
   };
 }

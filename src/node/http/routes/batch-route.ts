@@ -4,6 +4,7 @@ import { parseWriteId } from "../../../core/ids.ts";
 import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX } from "../../../core/limits/batch-limits.ts";
 import { KvError } from "../../../core/errors.ts";
 import { inDoubt } from "../../../core/in-doubt.ts";
+import { labelOfWrite } from "../../../core/key-operations.ts";
 import { fieldsOf } from "../../../core/encoding/json-fields.ts";
 import type { BatchItem, BatchResult } from "../../../ports/operations.ts";
 import { BatchItemParser, itemsOf } from "../request/batch-items.ts";
@@ -16,6 +17,7 @@ import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/par
 import { batchBody } from "../response/batch-body.ts";
 import { REPLAYED_HEADER } from "../response/replayed-header.ts";
 import { splitTarget } from "../request/target.ts";
+import { countRefused } from "../overload/refusals.ts";
 import type { RouteModules } from "./route.ts";
 
 /** Yield to the event loop after parsing this many operations, unless the whole body is small. */
@@ -29,10 +31,8 @@ const ONE_TURN_BYTES_MAX = 128 * 1024;
  * A proxy such as HAProxy may stand in front of the nodes. It adds a write id to a batch that has none, and resends it
  * to another node after a 503; see {@link retryElsewhereError}.
  */
-export async function handleBatch(
-  exchange: Exchange,
-  { diagnostics, operations, view }: RouteModules,
-): Promise<void> {
+export async function handleBatch(exchange: Exchange, modules: RouteModules): Promise<void> {
+  const { diagnostics, operations, shedder, view } = modules;
   const { request, requestId, traceparent, span, user } = exchange;
   checkKvHeaders(request, "batch");
   rejectConditionalHeaders(request, "write");
@@ -79,7 +79,14 @@ export async function handleBatch(
     items.push(item);
     diagnostics.hotKeys.count(item.bucket, item.key, item.kind === "read" ? "reads" : "writes");
   }
-  const results = await operations.batch({ items, timeoutMs: timeoutLeft(exchange, timeoutMs) });
+  const results = await shedder.run(exchange, {
+    kind: items.some(({ kind }) => kind === "write") ? "batch" : "read-batch",
+    keys: items.length,
+    timeoutMs: timeoutLeft(exchange, timeoutMs),
+    start: (leftMs) => operations.batch({ items, timeoutMs: leftMs }),
+    isRetry: items.some((item) => item.kind === "write" && item.attempt > 1),
+    onRefused: () => items.forEach((item) => countRefused(labelOf(item), item.bucket, modules)),
+  });
   // Only a batch with a write id is safe to resend. Any error of a retried write has the outcome `unknown` (`inDoubt`),
   // because an earlier attempt may have been applied.
   const batchError = writeId === undefined ? undefined : retryElsewhereError(items, results);
@@ -114,6 +121,10 @@ function charge(
   } catch (error) {
     throw hasRetriedWrite(rawItems, attempt) ? inDoubt(error) : error;
   }
+}
+
+function labelOf(item: BatchItem): "read" | "write" | "delete" {
+  return item.kind === "read" ? "read" : labelOfWrite(item.content, item.update);
 }
 
 /** An error in one operation is the result of that operation alone. */

@@ -47,13 +47,17 @@ import {
   siblingsEtag,
   siblingsType,
 } from "../response/sibling-responses.ts";
-import { parseKeyTarget, type KeyTarget } from "../request/target.ts";
+import { parseKeyTarget, splitTarget, type KeyTarget } from "../request/target.ts";
 import type { RequestHead } from "../request/request-head.ts";
 import {
   KEY_OPERATION_NAMES,
   KEY_OPERATIONS,
+  labelOfWrite,
   type KeyOperation,
 } from "../../../core/key-operations.ts";
+import type { RequestKind } from "../overload/load-shedder.ts";
+import { UNCOUNTED_BYTES_MAX } from "../request/client-bytes.ts";
+import { countRefused } from "../overload/refusals.ts";
 import type { RouteModules } from "./route.ts";
 import { leaseFlagOf } from "../../../core/version/strong/lease.ts";
 
@@ -110,7 +114,10 @@ export function handleKey(exchange: Exchange, modules: RouteModules): Promise<vo
  * - `release-or-ttl`: a conditional delete with that mark, or any other conditional write with a TTL.
  * - `conditional-delete`: any other conditional delete, which may still release a lock.
  */
-function allowanceOf({ method, headers }: RequestHead, { query }: KeyTarget): Allowance {
+function allowanceOf(
+  { method, headers }: RequestHead,
+  { query }: Pick<KeyTarget, "query">,
+): Allowance {
   if (headers["if-match"] === undefined) return "general";
   // The client library marks the value of a lock with `; lease=SECONDS` in its Content-Type.
   const hasLabel = isLabelled(headers["content-type"]);
@@ -125,7 +132,7 @@ async function getKey(exchange: Exchange, target: KeyTarget, modules: RouteModul
   if (isExplainRequest(target)) return explainKey(exchange, target, modules);
   const { request } = exchange;
   const { bucket, key, query } = target;
-  const { operations, view, dates } = modules;
+  const { operations, shedder, view, dates } = modules;
   checkKvHeaders(request);
   rejectConditionalHeaders(request, "read");
   const { r, timeoutMs, version: dot, wait } = parseQuery(query, "get");
@@ -136,7 +143,13 @@ async function getKey(exchange: Exchange, target: KeyTarget, modules: RouteModul
   const requested = { requestId, traceparent, span, user, bucket, key, r, timeoutMs, session };
   const result = wait
     ? await operations.watch(requested, endOfWait(exchange))
-    : await operations.read(requested);
+    : await shedder.run(exchange, {
+        kind: "read",
+        keys: 1,
+        timeoutMs,
+        start: (leftMs) => operations.read(withTimeout(requested, leftMs)),
+        onRefused: () => countRefused("read", bucket, modules),
+      });
   // The user may have lost access during the read or the wait. Check that even before a 404, which would reveal that
   // the key was deleted.
   exchange.access.recheck();
@@ -331,14 +344,45 @@ async function incrementKey(
   exchange.respond(200, typed, String(result.counter));
 }
 
-/** Runs the write, under the id that its `Idempotency-Key` stands for if it has one. */
 function write(
   exchange: Exchange,
   requested: WriteRequest,
   modules: RouteModules,
 ): Promise<WriteResult> {
-  const { operations } = modules;
+  const { bucket, content, timeoutMs, update, wait } = requested;
   exchange.timing.begin("quorum");
+  if (wait !== undefined) return startWrite(exchange, requested, modules);
+  return modules.shedder.run(exchange, {
+    kind: kindOf(exchange.request, requested),
+    keys: 1,
+    timeoutMs,
+    start: (leftMs) => startWrite(exchange, withTimeout(requested, leftMs), modules),
+    onRefused: () => countRefused(labelOfWrite(content, update), bucket, modules),
+  });
+}
+
+function kindOf(request: RequestHead, { condition, content }: WriteRequest): RequestKind {
+  if ((content?.value.length ?? 0) > UNCOUNTED_BYTES_MAX) return "large-write";
+  if (condition === undefined) return "write";
+  const allowance = allowanceOf(request, splitTarget(request.url ?? ""));
+  if (allowance === "general") return "write";
+  return allowance === "renewal" ? "renewal" : "release";
+}
+
+function withTimeout<R extends Pick<WriteRequest, "timeoutMs">>(
+  request: R,
+  timeoutMs: number | undefined,
+): R {
+  return timeoutMs === request.timeoutMs ? request : { ...request, timeoutMs };
+}
+
+/** Runs the write, under the id that its `Idempotency-Key` stands for if it has one. */
+function startWrite(
+  exchange: Exchange,
+  requested: WriteRequest,
+  modules: RouteModules,
+): Promise<WriteResult> {
+  const { operations } = modules;
   const derivedId = IdempotencyKey.of(exchange, modules)?.idOfWrite(requested);
   const writing =
     derivedId?.then((writeId) => operations.write({ ...requested, writeId })) ??

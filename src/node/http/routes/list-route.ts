@@ -12,16 +12,15 @@ import { listBody } from "../response/list-body.ts";
 import { quorumText } from "./key-routes.ts";
 import { addValue, metadataJson, type EntryJson } from "../response/value-json.ts";
 import { parseListTarget } from "../request/target.ts";
+import { countRefused } from "../overload/refusals.ts";
 import type { RouteModules } from "./route.ts";
 
 /** Scanning this many records costs about as much as a request for one key. */
 const RECORDS_PER_OPERATION = 100;
 
 /** `GET /v1/kv/{bucket}/`: a page of the bucket's keys, optionally with values or metadata. */
-export async function handleList(
-  exchange: Exchange,
-  { diagnostics, operations }: RouteModules,
-): Promise<void> {
+export async function handleList(exchange: Exchange, modules: RouteModules): Promise<void> {
+  const { diagnostics, operations, shedder } = modules;
   const { request, requestId, traceparent, span, user } = exchange;
   const { bucket, query } = parseListTarget(request.url ?? "");
   exchange.access.authorize({ role: "reader", bucket });
@@ -46,7 +45,7 @@ export async function handleList(
   diagnostics.hotKeys.countListing(bucket, selection);
   // Fail before reading values that could not be sent.
   if (withValues) exchange.checkResponseBudget();
-  const page = await operations.list({
+  const requested = {
     requestId,
     traceparent,
     span,
@@ -61,10 +60,16 @@ export async function handleList(
     cursor,
     limit,
     r,
-    timeoutMs,
     session: sessionOf(request),
     withValues,
     withMetadata,
+  };
+  const page = await shedder.run(exchange, {
+    kind: "list",
+    keys: 1,
+    timeoutMs,
+    start: (leftMs) => operations.list({ ...requested, timeoutMs: leftMs }),
+    onRefused: () => countRefused("list", bucket, modules),
   });
   // `work` is the number of records scanned. This charge never rejects, but delays the user's next listings.
   exchange.access.surcharge(Math.floor((page.work ?? 0) / RECORDS_PER_OPERATION));

@@ -10,6 +10,7 @@ import type { SystemTelemetry } from "../../io/telemetry.ts";
 import type { TrafficLog } from "../../io/traffic/traffic-log.ts";
 import type { Workers } from "../client-listener.ts";
 import type { Exchange } from "../exchange.ts";
+import type { LoadShedder } from "../overload/load-shedder.ts";
 import type { HttpDates } from "../response/http-dates.ts";
 import type { ClusterUsers } from "../access/cluster-users.ts";
 
@@ -41,6 +42,8 @@ export interface Route {
 export interface RouteModules {
   /** The coordinator. */
   readonly operations: Operations;
+  /** Every operation that does not wait for a change passes it on its way to the coordinator. */
+  readonly shedder: Pick<LoadShedder, "run">;
   /** What this node knows about itself and its cluster. */
   readonly view: NodeView;
   /** Changes the cluster configuration. @throws KvError why the change was not made, or may not have been */

@@ -2,7 +2,11 @@ import { KvError } from "../../../core/errors.ts";
 import { BATCH_BYTES_MAX } from "../../../core/limits/batch-limits.ts";
 import { etagOf } from "../../../core/version/etag.ts";
 import { TRANSACTION_KEYS_MAX } from "../../../core/version/strong/intent.ts";
-import type { KeyAddress, TransactionOperation } from "../../../ports/operations.ts";
+import type {
+  KeyAddress,
+  TransactionOperation,
+  TransactionResult,
+} from "../../../ports/operations.ts";
 import type { Exchange } from "../exchange.ts";
 import { itemsOf } from "../request/batch-items.ts";
 import { readBody, timeoutLeft } from "../request-body.ts";
@@ -15,6 +19,7 @@ import { splitTarget } from "../request/target.ts";
 import { parseKeys, parseOperations } from "../request/transaction-items.ts";
 import { batchBody } from "../response/batch-body.ts";
 import { REPLAYED_HEADER } from "../response/replayed-header.ts";
+import { countRefused } from "../overload/refusals.ts";
 import type { RouteModules } from "./route.ts";
 
 const JSON_HEADERS = ["Content-Type", "application/json", "Cache-Control", "no-store"];
@@ -33,12 +38,22 @@ export async function handleTransaction(exchange: Exchange, modules: RouteModule
   const idempotencyKey = IdempotencyKey.of(exchange, modules);
   const attempt =
     idempotencyKey === undefined ? attemptFor(operations, request) : attemptOf(request);
-  const sent = { attempt, sentAfter, arrival: exchange, timeoutMs, ...traced };
-  const writeId = idempotencyKey
-    ? await idempotencyKey.idOfTransaction(operations, body, sent)
-    : sentId;
-  const result = await modules.operations
-    .transact({ operations, writeId, ...sent })
+  const start = async (leftMs: number | undefined): Promise<TransactionResult> => {
+    const sent = { attempt, sentAfter, arrival: exchange, timeoutMs: leftMs, ...traced };
+    const writeId = idempotencyKey
+      ? await idempotencyKey.idOfTransaction(operations, body, sent)
+      : sentId;
+    return await modules.operations.transact({ operations, writeId, ...sent });
+  };
+  const result = await modules.shedder
+    .run(exchange, {
+      kind: "transaction",
+      keys: operations.length,
+      timeoutMs,
+      start,
+      isRetry: attempt > 1,
+      onRefused: () => countRefused("transaction", operations[0]?.bucket, modules),
+    })
     .catch((error: unknown) => {
       throw withKey(error, operations);
     });
@@ -53,10 +68,8 @@ export async function handleTransaction(exchange: Exchange, modules: RouteModule
 }
 
 /** `POST /v1/transaction/read`: what several keys held at one moment, as the results of a batch. */
-export async function handleAtomicRead(
-  exchange: Exchange,
-  { diagnostics, operations }: RouteModules,
-): Promise<void> {
+export async function handleAtomicRead(exchange: Exchange, modules: RouteModules): Promise<void> {
+  const { diagnostics, operations, shedder } = modules;
   const { access, requestId, traceparent, span, user } = exchange;
   // The response may be large, so fail before any work is done if the byte budget for responses is used up.
   exchange.checkResponseBudget();
@@ -65,7 +78,13 @@ export async function handleAtomicRead(
   for (const { bucket, key } of keys) access.authorize({ role: "reader", bucket, key });
   for (const { bucket, key } of keys) diagnostics.hotKeys.count(bucket, key, "reads");
   const traced = { requestId, traceparent, span, user };
-  const found = await operations.readAtomically({ keys, timeoutMs, ...traced });
+  const found = await shedder.run(exchange, {
+    kind: "read-batch",
+    keys: keys.length,
+    timeoutMs,
+    start: (leftMs) => operations.readAtomically({ keys, timeoutMs: leftMs, ...traced }),
+    onRefused: () => keys.forEach(({ bucket }) => countRefused("read", bucket, modules)),
+  });
   const results = found.map((result) => ({ kind: "read", result }) as const);
   const body = await batchBody(results, requestId);
   // The user may have been removed or restricted during the read.

@@ -1,0 +1,106 @@
+import type { Instant } from "../../../ports/clock.ts";
+
+export interface LimitOptions {
+  /** In keys, as are all sizes here. */
+  readonly min: number;
+  readonly initial: number;
+  /** How much running requests may delay each other. */
+  readonly targetDelayMs: number;
+}
+
+export interface FinishedRequest {
+  readonly keys: number;
+  readonly startedAt: Instant;
+  readonly timeoutMs: number | undefined;
+  /** False if it ended with an error that says nothing about how long the work takes. */
+  readonly isServed: boolean;
+}
+
+/** What has happened since the last update. */
+export interface Usage {
+  /** The most keys that were running at once. */
+  readonly peak: number;
+  readonly hasQueued: boolean;
+  /** The process has had little to do. */
+  readonly isIdle: boolean;
+}
+
+/**
+ * A shortage of CPU time or disk throughput delays every request, whereas a locked key or a frozen peer delays only
+ * some. So the node keeps up if this share of its requests is fast.
+ */
+const FAST_SHARE_MIN = 0.1;
+
+/**
+ * How many keys of one kind of request may run at once. As in TCP Vegas, the limit follows the latency above that of an
+ * unloaded node. So it finds the bottleneck wherever that is, and distant replicas or slow fsyncs do not keep it low.
+ */
+export class AdaptiveLimit {
+  readonly #options: LimitOptions;
+  #keys: number;
+  /** The latency when the fewest keys were last running. */
+  #baselineMs = 0;
+  #latencyMs = 0;
+  /** Requests that started earlier say nothing about the current limit. */
+  #loweredAt: Instant = -Infinity;
+  #progressAt: Instant | undefined;
+  #sample = emptySample();
+
+  constructor(options: LimitOptions) {
+    this.#options = options;
+    this.#keys = options.initial;
+  }
+
+  get keys(): number {
+    return this.#keys;
+  }
+
+  get targetMs(): number {
+    return this.#baselineMs + this.#options.targetDelayMs;
+  }
+
+  observe({ isServed, keys, startedAt, timeoutMs }: FinishedRequest, now: Instant): void {
+    if (isServed) this.#progressAt = now;
+    if (startedAt < this.#loweredAt) return;
+    const sample = this.#sample;
+    const tookMs = now - startedAt;
+    const isFast = tookMs <= Math.min(this.targetMs, (timeoutMs ?? Infinity) / 2);
+    if (!isServed) return void (sample.failedLate += isFast ? 0 : keys);
+    sample.served += keys;
+    sample.totalMs += keys * tookMs;
+    sample.fastestMs = Math.min(sample.fastestMs, tookMs);
+    if (isFast) sample.fast += keys;
+  }
+
+  update({ hasQueued, isIdle, peak }: Usage, now: Instant): void {
+    const { initial, min } = this.#options;
+    const { failedLate, fast, fastestMs, served, totalMs } = this.#sample;
+    this.#sample = emptySample();
+    if (served > 0) {
+      this.#latencyMs = totalMs / served;
+      if (peak <= min || fastestMs < this.#baselineMs) this.#baselineMs = fastestMs;
+    }
+    // Timeouts on an idle process come from missing replicas, and a lower limit would only delay those errors.
+    const judged = served + (isIdle ? 0 : failedLate);
+    if (fast < judged * FAST_SHARE_MIN) {
+      const factor = Math.min(0.9, Math.max(0.5, this.targetMs / this.#latencyMs));
+      this.#keys = Math.max(min, Math.floor(this.#keys * factor));
+      this.#loweredAt = now;
+    } else if (!hasQueued) {
+      // An unused limit is not known to be safe.
+      this.#keys = Math.max(peak === 0 ? initial : min, Math.min(this.#keys, initial + 2 * peak));
+      this.#progressAt = undefined;
+    } else if (fast > 0) {
+      const headroom = Math.max(0.1, 1 - this.#latencyMs / this.targetMs);
+      this.#keys += Math.ceil(Math.min(fast, this.#keys) * headroom);
+    } else if (now - (this.#progressAt ??= now) >= 2 * this.#latencyMs) {
+      // The running requests are blocked, and those behind them may not be.
+      this.#keys += isIdle ? this.#keys : Math.ceil(min / 4);
+      this.#progressAt = now;
+    }
+  }
+}
+
+function emptySample(): Record<"served" | "fast" | "failedLate" | "totalMs" | "fastestMs", number> {
+  return { served: 0, fast: 0, failedLate: 0, totalMs: 0, fastestMs: Infinity };
+}

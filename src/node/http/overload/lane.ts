@@ -1,0 +1,108 @@
+import { ByteBudget } from "../../../core/limits/byte-budget.ts";
+import { TenantShares, type Tenant } from "../../../core/limits/tenant-shares.ts";
+import type { Instant } from "../../../ports/clock.ts";
+import { AdaptiveLimit, type LimitOptions } from "./adaptive-limit.ts";
+
+export interface Claim {
+  readonly keys: number;
+  readonly user: Tenant;
+}
+
+interface Waiter {
+  readonly since: Instant;
+  readonly evict: () => void;
+}
+
+/** The throughput is averaged over about this long. */
+const THROUGHPUT_MS = 500;
+
+/** The requests of one kind: those that run within its limit, and a queue that is fair between users. */
+export class Lane {
+  readonly limit: AdaptiveLimit;
+  /** It counts keys. */
+  readonly #window: ByteBudget;
+  /** Oldest first. */
+  readonly #waiters = new Set<Waiter>();
+  readonly #queuedKeys = new TenantShares();
+  #running = 0;
+  #keysPerMs = 0;
+  // Since the last update:
+  #peak = 0;
+  #released = 0;
+  #hasQueued = false;
+
+  constructor(options: LimitOptions) {
+    this.limit = new AdaptiveLimit(options);
+    this.#window = new ByteBudget(this.limit.keys);
+  }
+
+  get queued(): number {
+    return this.#waiters.size;
+  }
+
+  /** How long the oldest request has waited. */
+  delayMs(now: Instant): number {
+    const [oldest] = this.#waiters;
+    return now - (oldest?.since ?? now);
+  }
+
+  /** @returns false if the request must wait */
+  enter({ keys, user }: Claim): boolean {
+    if (!this.#window.enter(keys, user)) return false;
+    this.#addRunning(keys);
+    return true;
+  }
+
+  /** Whether a further request of this user would probably wait for longer than `waitMs`. */
+  isFullFor(user: Tenant, waitMs: number): boolean {
+    // Requests end in groups, so a shorter queue would leave the node without work.
+    const keysMax = Math.max(this.limit.keys / 2, this.#keysPerMs * waitMs);
+    const queued = this.#queuedKeys;
+    return queued.total >= keysMax && queued.heldBy(user) >= keysMax / queued.tenants;
+  }
+
+  /** Queues a request after `enter` has failed. @returns a function that evicts it, unless its wait has ended */
+  wait({ keys, user }: Claim, since: Instant, onEnd: (hasEntered: boolean) => void): () => void {
+    const end = (hasEntered: boolean): void => {
+      if (!this.#waiters.delete(waiter)) return;
+      this.#queuedKeys.add(user, -keys);
+      if (hasEntered) this.#addRunning(keys);
+      else cancel();
+      onEnd(hasEntered);
+    };
+    const waiter = { since, evict: () => end(false) };
+    const cancel = this.#window.wait(keys, () => end(true), user);
+    this.#waiters.add(waiter);
+    this.#queuedKeys.add(user, keys);
+    this.#hasQueued = true;
+    return waiter.evict;
+  }
+
+  evictQueuedBefore(instant: Instant): void {
+    for (const { evict, since } of this.#waiters) {
+      if (since >= instant) return;
+      evict();
+    }
+  }
+
+  release({ keys, user }: Claim): void {
+    this.#running -= keys;
+    this.#released += keys;
+    this.#window.leave(keys, user);
+  }
+
+  update({ elapsedMs, isIdle, now }: { elapsedMs: number; isIdle: boolean; now: Instant }): void {
+    const weight = Math.min(1, elapsedMs / THROUGHPUT_MS);
+    this.#keysPerMs += weight * (this.#released / elapsedMs - this.#keysPerMs);
+    this.limit.update({ hasQueued: this.#hasQueued, isIdle, peak: this.#peak }, now);
+    this.#peak = this.#running;
+    this.#released = 0;
+    this.#hasQueued = this.queued > 0;
+    this.#window.resize(this.limit.keys);
+  }
+
+  #addRunning(keys: number): void {
+    this.#running += keys;
+    this.#peak = Math.max(this.#peak, this.#running);
+  }
+}

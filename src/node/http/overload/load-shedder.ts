@@ -1,0 +1,276 @@
+import { KvError } from "../../../core/errors.ts";
+import { inDoubt } from "../../../core/in-doubt.ts";
+import type { Tenant } from "../../../core/limits/tenant-shares.ts";
+import type { BaseModules } from "../../../ports/base-modules.ts";
+import type { Instant, Timer } from "../../../ports/clock.ts";
+import type { FinishedRequest, LimitOptions } from "./adaptive-limit.ts";
+import { Lane, type Claim } from "./lane.ts";
+import { NewConnections, type Handshake } from "./new-connections.ts";
+import { OVERLOAD_DELAY_MS, OverloadDetector } from "./overload-detector.ts";
+
+/** Each kind has a lane, because their latencies differ, and a crowd of one kind must not hold up the others. */
+const LANES = {
+  read: { min: 32, initial: 256, targetDelayMs: 100 },
+  write: { min: 32, initial: 128, targetDelayMs: 100 },
+  "large-write": { min: 32, initial: 128, targetDelayMs: 500 },
+  renewal: { min: 128, initial: 256, targetDelayMs: 250 },
+  // Other conditional writes that may release or extend a lock.
+  release: { min: 32, initial: 128, targetDelayMs: 100 },
+  list: { min: 32, initial: 256, targetDelayMs: 500 },
+  "read-batch": { min: 768, initial: 2_048, targetDelayMs: 300 },
+  batch: { min: 768, initial: 1_024, targetDelayMs: 300 },
+  transaction: { min: 48, initial: 96, targetDelayMs: 300 },
+} as const satisfies Record<string, LimitOptions>;
+
+export type RequestKind = keyof typeof LANES;
+
+const UPDATE_MS = 100;
+/** Below this utilisation of its event loop, a process is idle. */
+const IDLE_UTILISATION = 0.15;
+/** A connection is read again only after its response, so this also limits how many requests the next turn parses. */
+const REFUSALS_PER_TURN = 64;
+/** A request leaves the queue in time to have this many target latencies left, or else half of its timeout. */
+const RESERVED_LATENCIES = 3;
+
+// Shared, because a stack trace costs more than the rest of a refusal.
+const OVERLOADED = refusal("this node gets more requests than it can serve");
+const TIMED_OUT = refusal("timed out in the admission queue behind other requests on this node");
+
+/** Who waits for a request. */
+export interface Requester {
+  readonly user: Tenant;
+  readonly reusesConnection: boolean;
+  readonly isAbandoned: boolean;
+}
+
+export interface Work<T> {
+  readonly kind: RequestKind;
+  readonly keys: number;
+  /** The client's timeout, which includes the wait. The node's default starts with the work. */
+  readonly timeoutMs: number | undefined;
+  readonly start: (timeoutMs: number | undefined) => Promise<T>;
+  /** An earlier attempt may have been applied, so the outcome of a refusal is unknown. */
+  readonly isRetry?: boolean;
+  readonly onRefused: () => void;
+}
+
+interface LoadShedderOptions {
+  readonly requestTimeoutMaxMs: number;
+}
+
+interface LoadShedderModules extends BaseModules {
+  /** The share of the time since the previous call in which the event loop was busy. */
+  readonly utilisation: () => number;
+}
+
+interface Finished extends Claim, FinishedRequest {
+  readonly lane: Lane;
+}
+
+/**
+ * Admission control by delay, for the client requests of one process (docs/design/020-overload.md).
+ *
+ * It starts only as many requests as finish promptly, and queues the rest. So the steps of started requests, messages
+ * of peers and health probes, none of which pass here, never wait behind much work. It refuses requests only once
+ * `OverloadDetector` finds that the queue will not limit itself.
+ *
+ * Invariant: a refused request never starts, so its outcome is `not-applied`.
+ */
+export class LoadShedder {
+  readonly #options: LoadShedderOptions;
+  readonly #modules: LoadShedderModules;
+  readonly #lanes = new Map<RequestKind, Lane>();
+  readonly #detector = new OverloadDetector();
+  readonly #connections = new NewConnections(this.#detector);
+  /** These keep their place until the end of a turn, which limits how many requests one turn starts. */
+  #finished: Finished[] = [];
+  #observedCount = 0;
+  readonly #refusals: (() => void)[] = [];
+  #isTurnEnding = false;
+  #timer: Timer | undefined;
+  #updatedAt: Instant = 0;
+  #wasUsed = false;
+
+  constructor(options: LoadShedderOptions, modules: LoadShedderModules) {
+    this.#options = options;
+    this.#modules = modules;
+    // Creates the series, so that the first overload shows as an increase.
+    for (const kind of Object.keys(LANES)) modules.telemetry.metrics.shedRequests.with(kind).add(0);
+  }
+
+  /** @throws what `work.start` throws, or KvError `overloaded` */
+  run<T>(requester: Requester, work: Work<T>): Promise<T> {
+    const now = this.#modules.clock.now();
+    const lane = this.#laneOf(work.kind);
+    const claim = { keys: Math.max(1, work.keys), user: requester.user };
+    const hasEntered = lane.enter(claim);
+    this.#wasUsed = true;
+    if (this.#timer === undefined) this.#startUpdates(now);
+    if (!hasEntered && this.#mustRefuse(lane, claim, now)) {
+      this.#detector.refused(now);
+      return this.#refuse(work, OVERLOADED);
+    }
+    this.#detector.arrived(requester);
+    return hasEntered
+      ? this.#start(work, { claim, lane, leftMs: work.timeoutMs, now })
+      : this.#queue(requester, work, { claim, lane, since: now });
+  }
+
+  /** Called for each new connection. */
+  accepted(): void {
+    this.#connections.accepted();
+    this.#endTurnSoon();
+  }
+
+  queueHandshake(handshake: Handshake): void {
+    const now = this.#modules.clock.now();
+    this.#connections.queue(handshake, now);
+    if (this.#timer === undefined) this.#startUpdates(now);
+    this.#endTurnSoon();
+  }
+
+  #laneOf(kind: RequestKind): Lane {
+    let lane = this.#lanes.get(kind);
+    if (lane === undefined) this.#lanes.set(kind, (lane = new Lane(LANES[kind])));
+    return lane;
+  }
+
+  #mustRefuse(lane: Lane, { user }: Claim, now: Instant): boolean {
+    if (!this.#detector.isOverloaded) return false;
+    // A refusal frees a connection, and costs far less than the handshake of another.
+    return lane.isFullFor(user, this.#connections.areNeeded(now) ? 0 : this.#detector.waitMs);
+  }
+
+  async #queue<T>(
+    requester: Requester,
+    work: Work<T>,
+    { claim, lane, since }: { claim: Claim; lane: Lane; since: Instant },
+  ): Promise<T> {
+    const { clock } = this.#modules;
+    const { timeoutMs } = work;
+    let timer: Timer | undefined;
+    const hasEntered = await new Promise<boolean>((resolve) => {
+      const evict = lane.wait(claim, since, resolve);
+      if (timeoutMs === undefined) return;
+      const reservedMs = Math.min(timeoutMs / 2, RESERVED_LATENCIES * lane.limit.targetMs);
+      const waitMs = Math.min(timeoutMs - reservedMs, this.#options.requestTimeoutMaxMs);
+      timer = clock.after(waitMs, evict);
+    });
+    timer?.cancel();
+    if (hasEntered && !requester.isAbandoned) {
+      const now = clock.now();
+      const leftMs = timeoutMs === undefined ? undefined : Math.max(1, timeoutMs - (now - since));
+      return await this.#start(work, { claim, lane, leftMs, now });
+    }
+    if (hasEntered) lane.release(claim);
+    this.#detector.left(hasEntered ? "abandoned" : "evicted");
+    return await this.#refuse(work, this.#detector.isOverloaded ? OVERLOADED : TIMED_OUT);
+  }
+
+  #start<T>(
+    { start, timeoutMs }: Work<T>,
+    place: { claim: Claim; lane: Lane; leftMs: number | undefined; now: Instant },
+  ): Promise<T> {
+    const { claim, lane, leftMs, now: startedAt } = place;
+    const { keys, user } = claim;
+    const finish = (isServed: boolean): void => {
+      this.#finished.push({ isServed, keys, lane, startedAt, timeoutMs, user });
+      this.#detector.left("finished");
+      this.#endTurnSoon();
+    };
+    try {
+      const running = start(leftMs);
+      running.then(
+        () => finish(true),
+        (error: unknown) => finish(isVerdict(error)),
+      );
+      return running;
+    } catch (error) {
+      finish(false);
+      throw error;
+    }
+  }
+
+  #refuse({ isRetry, kind, onRefused }: Work<unknown>, error: KvError): Promise<never> {
+    this.#modules.telemetry.metrics.shedRequests.with(kind).add();
+    onRefused();
+    this.#endTurnSoon();
+    return new Promise((_, reject) => {
+      this.#refusals.push(() => reject(isRetry === true ? inDoubt(error) : error));
+    });
+  }
+
+  #endTurnSoon(): void {
+    if (this.#isTurnEnding) return;
+    this.#isTurnEnding = true;
+    this.#modules.clock.soon(this.#endTurn);
+  }
+
+  readonly #endTurn = (): void => {
+    const now = this.#modules.clock.now();
+    const finished = this.#finished;
+    this.#isTurnEnding = false;
+    for (const one of finished.slice(this.#observedCount)) one.lane.limit.observe(one, now);
+    this.#observedCount = finished.length;
+    for (const send of this.#refusals.splice(0, REFUSALS_PER_TURN)) send();
+    if (this.#connections.takeNextTurn(now)) return this.#endTurnSoon();
+    this.#finished = [];
+    this.#observedCount = 0;
+    for (const one of finished) one.lane.release(one);
+    this.#connections.served(finished.length);
+    if (this.#connections.beginHandshake() || this.#refusals.length > 0) this.#endTurnSoon();
+  };
+
+  #startUpdates(now: Instant): void {
+    this.#modules.utilisation();
+    this.#scheduleUpdate(now);
+  }
+
+  #scheduleUpdate(now: Instant): void {
+    this.#updatedAt = now;
+    this.#timer = this.#modules.clock.after(UPDATE_MS, () => this.#update());
+  }
+
+  #update(): void {
+    const { clock, telemetry, utilisation } = this.#modules;
+    const { requestTimeoutMaxMs } = this.#options;
+    const now = clock.now();
+    const lanes = [...this.#lanes.values()];
+    const isOverloaded = this.#detectOverload(lanes, now);
+    const elapsedMs = Math.max(UPDATE_MS, now - this.#updatedAt);
+    const isIdle = utilisation() < IDLE_UTILISATION;
+    for (const lane of lanes) {
+      lane.evictQueuedBefore(now - (isOverloaded ? OVERLOAD_DELAY_MS : requestTimeoutMaxMs));
+      lane.update({ elapsedMs, isIdle, now });
+    }
+    const closed = this.#connections.update(now, requestTimeoutMaxMs);
+    if (closed > 0) telemetry.metrics.shedRequests.with("handshake").add(closed);
+    telemetry.metrics.queuedRequests.with().set(lanes.reduce((sum, one) => sum + one.queued, 0));
+    if (isOverloaded || this.#connections.delayMs(now) > 0) this.#endTurnSoon();
+    // An idle node has no timer.
+    if (this.#wasUsed || this.#detector.present > 0 || isOverloaded) this.#scheduleUpdate(now);
+    else this.#timer = undefined;
+    this.#wasUsed = this.#detector.present > 0;
+  }
+
+  #detectOverload(lanes: readonly Lane[], now: Instant): boolean {
+    const { log } = this.#modules.telemetry;
+    const wasOverloaded = this.#detector.isOverloaded;
+    const delayMs = Math.max(...[this.#connections, ...lanes].map((one) => one.delayMs(now)));
+    this.#detector.update(delayMs, now);
+    const { isOverloaded, present: requests } = this.#detector;
+    if (isOverloaded && !wasOverloaded)
+      log.warn({ requests }, "the node is overloaded, and refuses some requests with 429");
+    if (wasOverloaded && !isOverloaded) log.info({}, "the node is no longer overloaded");
+    return isOverloaded;
+  }
+}
+
+function refusal(cause: string): KvError {
+  return new KvError("overloaded", `${cause}; retry later`, { retryAfterMs: 1_000 });
+}
+
+/** Whether the replicas have rejected the request, which takes as long as applying it. */
+function isVerdict(error: unknown): boolean {
+  return error instanceof KvError && (error.status === 409 || error.status === 412);
+}
