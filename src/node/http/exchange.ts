@@ -364,17 +364,18 @@ export class Exchange {
   }
 
   /**
-   * Writes a short binary body as latin1 text, which node:http concatenates with the headers. Corking and writing
+   * Writes a short binary or ASCII body as latin1 text, which node:http concatenates with the headers. Corking and writing
    * before `end` sends both in one plain write; `end(text)` would add an empty chunk and need a writev.
    */
   writeBody(body: Uint8Array | string): void {
-    if (typeof body === "string" || body.length > SINGLE_WRITE_BYTES_MAX) {
+    const isText = typeof body === "string";
+    if (body.length > SINGLE_WRITE_BYTES_MAX || (isText && Buffer.byteLength(body) > body.length)) {
       this.#response.end(body);
       this.clientBytes.holdUnsent(this.#response, this.request.socket, this.user);
       return;
     }
     this.#response.cork();
-    this.#response.write(latin1Text(body), "latin1");
+    this.#response.write(isText ? body : latin1Text(body), "latin1");
     this.#response.uncork();
     this.#response.end();
     if (isQueued(this.#response))

@@ -140,7 +140,7 @@ export class HttpApi {
   private constructor(options: HttpApiOptions, modules: HttpApiModules) {
     this.#options = options;
     const { requestTimeoutMaxMs } = options;
-    this.#shedder = new LoadShedder(options, { ...modules, utilisation: watchUtilisation() });
+    this.#shedder = new LoadShedder(options, { ...modules, connections: () => this.#connections.size, utilisation: watchUtilisation() });
     this.#modules = {
       ...modules,
       shedder: this.#shedder,
@@ -440,7 +440,7 @@ export class HttpApi {
     const requestCert = tlsClients === "verified";
     const allowPlaintext = this.#allowPlaintext;
     const schedule = (socket: Socket, begin: () => void): void =>
-      this.#shedder.queueHandshake({ begin, close: () => socket.destroy() });
+      this.#shedder.queueHandshake({ begin, close: () => socket.resetAndDestroy() });
     return (
       certificates?.createServer({ ...options, allowPlaintext, requestCert }, schedule) ??
       createServer(options)

@@ -4,8 +4,6 @@ import { KvError } from "../../core/errors.ts";
 import { hasErrno } from "./files/has-errno.ts";
 
 const CONNECT_TIMEOUT_MS = 1_000;
-/** Linux's default maximum. A connection beyond it is dropped, and its client tries again only after a second. */
-const BACKLOG = 4_096;
 const NOT_YET = ["EADDRNOTAVAIL", "ENOTFOUND", "EAI_AGAIN"];
 const LOOPBACK = new Map([
   ["0.0.0.0", "127.0.0.1"],
@@ -20,7 +18,7 @@ const LOOPBACK = new Map([
 export async function listen(server: Server, address: Address): Promise<void> {
   const error = await new Promise<Error | undefined>((resolve) => {
     server.once("error", resolve);
-    server.listen(address.port, address.host, BACKLOG, () => {
+    server.listen(address.port, address.host, () => {
       server.removeAllListeners("error");
       resolve(undefined);
     });

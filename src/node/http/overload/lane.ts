@@ -23,7 +23,8 @@ export class Lane {
   readonly #window: ByteBudget;
   /** Oldest first. */
   readonly #waiters = new Set<Waiter>();
-  readonly #queuedKeys = new TenantShares();
+  /** The keys that run or wait. */
+  readonly #held = new TenantShares();
   #running = 0;
   #keysPerMs = 0;
   // Since the last update:
@@ -49,31 +50,38 @@ export class Lane {
   /** @returns false if the request must wait */
   enter({ keys, user }: Claim): boolean {
     if (!this.#window.enter(keys, user)) return false;
+    this.#held.add(user, keys);
     this.#addRunning(keys);
     return true;
   }
 
-  /** Whether a further request of this user would probably wait for longer than `waitMs`. */
-  isFullFor(user: Tenant, waitMs: number): boolean {
+  /**
+   * Whether this user has its share of what the lane can start within `waitMs`.
+   * @param keysMax a further limit on the running and queued keys together
+   */
+  isFullFor(user: Tenant, { keysMax, waitMs }: { keysMax: number; waitMs: number }): boolean {
+    const { keys: limit } = this.limit;
     // Requests end in groups, so a shorter queue would leave the node without work.
-    const keysMax = Math.max(this.limit.keys / 2, this.#keysPerMs * waitMs);
-    const queued = this.#queuedKeys;
-    return queued.total >= keysMax && queued.heldBy(user) >= keysMax / queued.tenants;
+    const max = Math.min(keysMax, limit + Math.max(limit / 2, this.#keysPerMs * waitMs));
+    const held = this.#held;
+    return held.total >= max && held.heldBy(user) >= max / held.tenants;
   }
 
   /** Queues a request after `enter` has failed. @returns a function that evicts it, unless its wait has ended */
   wait({ keys, user }: Claim, since: Instant, onEnd: (hasEntered: boolean) => void): () => void {
     const end = (hasEntered: boolean): void => {
       if (!this.#waiters.delete(waiter)) return;
-      this.#queuedKeys.add(user, -keys);
       if (hasEntered) this.#addRunning(keys);
-      else cancel();
+      else {
+ this.#held.add(user, -keys);
+ cancel();
+}
       onEnd(hasEntered);
     };
     const waiter = { since, evict: () => end(false) };
     const cancel = this.#window.wait(keys, () => end(true), user);
     this.#waiters.add(waiter);
-    this.#queuedKeys.add(user, keys);
+    this.#held.add(user, keys);
     this.#hasQueued = true;
     return waiter.evict;
   }
@@ -86,6 +94,7 @@ export class Lane {
   }
 
   release({ keys, user }: Claim): void {
+    this.#held.add(user, -keys);
     this.#running -= keys;
     this.#released += keys;
     this.#window.leave(keys, user);

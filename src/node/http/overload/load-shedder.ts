@@ -6,7 +6,7 @@ import type { Instant, Timer } from "../../../ports/clock.ts";
 import type { FinishedRequest, LimitOptions } from "./adaptive-limit.ts";
 import { Lane, type Claim } from "./lane.ts";
 import { NewConnections, type Handshake } from "./new-connections.ts";
-import { OVERLOAD_DELAY_MS, OverloadDetector } from "./overload-detector.ts";
+import { OverloadDetector } from "./overload-detector.ts";
 
 /** Each kind has a lane, because their latencies differ, and a crowd of one kind must not hold up the others. */
 const LANES = {
@@ -61,6 +61,8 @@ interface LoadShedderOptions {
 interface LoadShedderModules extends BaseModules {
   /** The share of the time since the previous call in which the event loop was busy. */
   readonly utilisation: () => number;
+  /** How many client connections are open. */
+  readonly connections: () => number;
 }
 
 interface Finished extends Claim, FinishedRequest {
@@ -85,7 +87,7 @@ export class LoadShedder {
   /** These keep their place until the end of a turn, which limits how many requests one turn starts. */
   #finished: Finished[] = [];
   #observedCount = 0;
-  readonly #refusals: (() => void)[] = [];
+  readonly #refusals: ((error: KvError) => void)[] = [];
   #isTurnEnding = false;
   #timer: Timer | undefined;
   #updatedAt: Instant = 0;
@@ -100,20 +102,34 @@ export class LoadShedder {
 
   /** @throws what `work.start` throws, or KvError `overloaded` */
   run<T>(requester: Requester, work: Work<T>): Promise<T> {
+    if (this.isRefusing(work.kind, requester.user)) return this.#reject(work, OVERLOADED);
     const now = this.#modules.clock.now();
     const lane = this.#laneOf(work.kind);
     const claim = { keys: Math.max(1, work.keys), user: requester.user };
-    const hasEntered = lane.enter(claim);
     this.#wasUsed = true;
     if (this.#timer === undefined) this.#startUpdates(now);
-    if (!hasEntered && this.#mustRefuse(lane, claim, now)) {
-      this.#detector.refused(now);
-      return this.#refuse(work, OVERLOADED);
-    }
     this.#detector.arrived(requester);
-    return hasEntered
+    return lane.enter(claim)
       ? this.#start(work, { claim, lane, leftMs: work.timeoutMs, now })
       : this.#queue(requester, work, { claim, lane, since: now });
+  }
+
+  /** Whether {@link run} would refuse such a request. A route that asks first can skip parsing it, and {@link refuse}. */
+  isRefusing(kind: RequestKind, user: Tenant): boolean {
+    const { isOverloaded, waitMs } = this.#detector;
+    if (!isOverloaded) return false;
+    // A refusal frees a connection, which costs both sides far less than opening another.
+    const keysMax = this.#connections.areScarce
+      ? Math.max(LANES[kind].min, this.#modules.connections() / 3)
+      : Infinity;
+    return this.#laneOf(kind).isFullFor(user, { keysMax, waitMs });
+  }
+
+  /** Counts a refusal, and calls `respond` when it is its turn. */
+  refuse(kind: RequestKind, respond: (error: KvError) => void): void {
+    this.#modules.telemetry.metrics.shedRequests.with(kind).add();
+    this.#refusals.push(respond);
+    this.#endTurnSoon();
   }
 
   /** Called for each new connection. */
@@ -133,12 +149,6 @@ export class LoadShedder {
     let lane = this.#lanes.get(kind);
     if (lane === undefined) this.#lanes.set(kind, (lane = new Lane(LANES[kind])));
     return lane;
-  }
-
-  #mustRefuse(lane: Lane, { user }: Claim, now: Instant): boolean {
-    if (!this.#detector.isOverloaded) return false;
-    // A refusal frees a connection, and costs far less than the handshake of another.
-    return lane.isFullFor(user, this.#connections.areNeeded(now) ? 0 : this.#detector.waitMs);
   }
 
   async #queue<T>(
@@ -164,7 +174,7 @@ export class LoadShedder {
     }
     if (hasEntered) lane.release(claim);
     this.#detector.left(hasEntered ? "abandoned" : "evicted");
-    return await this.#refuse(work, this.#detector.isOverloaded ? OVERLOADED : TIMED_OUT);
+    return await this.#reject(work, this.#detector.isOverloaded ? OVERLOADED : TIMED_OUT);
   }
 
   #start<T>(
@@ -191,12 +201,10 @@ export class LoadShedder {
     }
   }
 
-  #refuse({ isRetry, kind, onRefused }: Work<unknown>, error: KvError): Promise<never> {
-    this.#modules.telemetry.metrics.shedRequests.with(kind).add();
+  #reject({ isRetry, kind, onRefused }: Work<unknown>, error: KvError): Promise<never> {
     onRefused();
-    this.#endTurnSoon();
     return new Promise((_, reject) => {
-      this.#refusals.push(() => reject(isRetry === true ? inDoubt(error) : error));
+      this.refuse(kind, () => reject(isRetry === true ? inDoubt(error) : error));
     });
   }
 
@@ -212,7 +220,8 @@ export class LoadShedder {
     this.#isTurnEnding = false;
     for (const one of finished.slice(this.#observedCount)) one.lane.limit.observe(one, now);
     this.#observedCount = finished.length;
-    for (const send of this.#refusals.splice(0, REFUSALS_PER_TURN)) send();
+    if (this.#refusals.length > 0) this.#detector.refused(now);
+    for (const respond of this.#refusals.splice(0, REFUSALS_PER_TURN)) respond(OVERLOADED);
     if (this.#connections.takeNextTurn(now)) return this.#endTurnSoon();
     this.#finished = [];
     this.#observedCount = 0;
@@ -240,7 +249,8 @@ export class LoadShedder {
     const elapsedMs = Math.max(UPDATE_MS, now - this.#updatedAt);
     const isIdle = utilisation() < IDLE_UTILISATION;
     for (const lane of lanes) {
-      lane.evictQueuedBefore(now - (isOverloaded ? OVERLOAD_DELAY_MS : requestTimeoutMaxMs));
+      const overdueMs = this.#detector.waitMs + 2 * lane.limit.targetMs;
+      lane.evictQueuedBefore(now - (isOverloaded ? overdueMs : requestTimeoutMaxMs));
       lane.update({ elapsedMs, isIdle, now });
     }
     const closed = this.#connections.update(now, requestTimeoutMaxMs);
@@ -257,7 +267,8 @@ export class LoadShedder {
     const { log } = this.#modules.telemetry;
     const wasOverloaded = this.#detector.isOverloaded;
     const delayMs = Math.max(...[this.#connections, ...lanes].map((one) => one.delayMs(now)));
-    this.#detector.update(delayMs, now);
+    const connections = this.#modules.connections() + this.#connections.queued;
+    this.#detector.update({ connections, delayMs }, now);
     const { isOverloaded, present: requests } = this.#detector;
     if (isOverloaded && !wasOverloaded)
       log.warn({ requests }, "the node is overloaded, and refuses some requests with 429");

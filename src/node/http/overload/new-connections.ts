@@ -1,5 +1,5 @@
 import type { Instant } from "../../../ports/clock.ts";
-import { OVERLOAD_DELAY_MS, type OverloadDetector } from "./overload-detector.ts";
+import type { OverloadDetector } from "./overload-detector.ts";
 
 export interface Handshake {
   readonly begin: () => void;
@@ -7,11 +7,11 @@ export interface Handshake {
 }
 
 /** While connections keep arriving, they go first for `forMs` of every `everyMs`. */
-const PRIORITY = { forMs: 200, everyMs: 300 };
+const PRIORITY = { everyMs: 200, forMs: 150, forMsInOverload: 60 };
 /** In overload, a handshake costs as much as several requests, and adds nothing to the throughput. */
-const HANDSHAKES = { perRequest: 0.03, perUpdate: 2, savedMax: 8 };
-/** A handshake that has waited this long stands for a request that is queued in its client. */
-const WAITING_CLIENT_MS = { min: 20, max: 200 };
+const HANDSHAKES = { perRequest: 0.1, perUpdate: 6, savedMax: 16, queuedMax: 16, waitMsMax: 500 };
+/** So many new connections between two updates show that clients have more requests than connections. */
+const SHORTAGE_ACCEPTS_MIN = 8;
 
 /**
  * Brings new connections out of the kernel's queue, where their delay is invisible and a health probe waits with them.
@@ -24,17 +24,29 @@ export class NewConnections {
   readonly #handshakes: (Handshake & { readonly since: Instant })[] = [];
   #handshakeBudget = 0;
   #hasAccepted = false;
+  /** Since the last update, and in the interval before. */
+  #accepts = 0;
+  #previousAccepts = 0;
   #priorityFrom: Instant = -Infinity;
 
   constructor(detector: OverloadDetector) {
     this.#detector = detector;
   }
 
+  get queued(): number {
+    return this.#handshakes.length;
+  }
+
   accepted(): void {
     this.#hasAccepted = true;
+    this.#accepts += 1;
   }
 
   queue(handshake: Handshake, since: Instant): void {
+    if (this.#detector.isOverloaded && this.#handshakes.length >= HANDSHAKES.queuedMax) {
+      this.#detector.refused(since);
+      return handshake.close();
+    }
     this.#handshakes.push({ ...handshake, since });
     this.#detector.arrived({ reusesConnection: false });
   }
@@ -44,7 +56,8 @@ export class NewConnections {
     if (!this.#hasAccepted) return false;
     this.#hasAccepted = false;
     if (now - this.#priorityFrom >= PRIORITY.everyMs) this.#priorityFrom = now;
-    return now - this.#priorityFrom < PRIORITY.forMs;
+    const forMs = this.#detector.isOverloaded ? PRIORITY.forMsInOverload : PRIORITY.forMs;
+    return now - this.#priorityFrom < forMs;
   }
 
   /** In overload the newest goes first, because its client is the likeliest to still need it. @returns whether one began */
@@ -67,20 +80,21 @@ export class NewConnections {
     return now - (this.#handshakes[0]?.since ?? now);
   }
 
-  /** Whether clients have more requests than connections right now. */
-  areNeeded(now: Instant): boolean {
-    const { max, min } = WAITING_CLIENT_MS;
-    const waiting = this.#handshakes.findLast(({ since }) => now - since >= min);
-    return waiting !== undefined && now - waiting.since <= max;
+  /** Whether clients keep opening connections, because all that they have are in use. */
+  get areScarce(): boolean {
+    return Math.max(this.#accepts, this.#previousAccepts) >= SHORTAGE_ACCEPTS_MIN;
   }
 
   /** @returns how many connections it has closed */
   update(now: Instant, waitMsMax: number): number {
     this.#earn(HANDSHAKES.perUpdate);
-    const limitMs = this.#detector.isOverloaded ? 2 * OVERLOAD_DELAY_MS : waitMsMax;
+    this.#previousAccepts = this.#accepts;
+    this.#accepts = 0;
+    const limitMs = this.#detector.isOverloaded ? HANDSHAKES.waitMsMax : waitMsMax;
     const overdue = this.#handshakes.findLastIndex(({ since }) => now - since > limitMs) + 1;
     for (const { close } of this.#handshakes.splice(0, overdue)) {
       this.#detector.left("evicted");
+      this.#detector.refused(now);
       close();
     }
     return overdue;

@@ -82,14 +82,20 @@ const OPERATION_BY_METHOD: ReadonlyMap<string | undefined, KeyOperation> = new M
  * `/v1/kv/{bucket}/{key}` and `/v1/kv64/{bucket}/{base64url}`. Authorizes and rate-limits a request for one key. The
  * handler of its method then parses the rest, calls the coordinator and formats the result.
  */
-export function handleKey(exchange: Exchange, modules: RouteModules): Promise<void> {
+export function handleKey(exchange: Exchange, modules: RouteModules): Promise<void> | void {
   const { method, url = "" } = exchange.request;
   const target = parseKeyTarget(url);
   const isWrite = method !== "GET" && method !== "HEAD";
   const { bucket, key } = target;
   exchange.access.authorize({ role: isWrite ? "writer" : "reader", bucket, key });
-  exchange.access.charge(1, allowanceOf(exchange.request, target));
+  const allowance = allowanceOf(exchange.request);
+  exchange.access.charge(1, allowance);
   modules.diagnostics.hotKeys.count(bucket, key, isWrite ? "writes" : "reads");
+  const kind = isWrite ? kindOf(allowance, 0) : "read";
+  if (modules.shedder.isRefusing(kind, exchange.user) && mayRefuseUnparsed(exchange, target)) {
+    countRefused(method === "DELETE" ? "delete" : isWrite ? "write" : "read", bucket, modules);
+    return modules.shedder.refuse(kind, (error) => exchange.fail(error, modules.telemetry));
+  }
   // HEAD is a get whose body is not sent.
   switch (OPERATION_BY_METHOD.get(method) ?? "get") {
     case "get":
@@ -105,6 +111,11 @@ export function handleKey(exchange: Exchange, modules: RouteModules): Promise<vo
   }
 }
 
+/** An unread body would cost the connection. Long polls have limits of their own, and `explain` is a diagnostic. */
+function mayRefuseUnparsed({ progress }: Exchange, { query }: KeyTarget): boolean {
+  return progress === "in-progress" && !/wait|explain/.test(query);
+}
+
 /**
  * Which of the user's rate limits the request counts against. Requests that look like the renewal or release of a lease
  * share a separate one, so that a burst of other requests does not cost a client its locks. Within it, there are three
@@ -114,15 +125,12 @@ export function handleKey(exchange: Exchange, modules: RouteModules): Promise<vo
  * - `release-or-ttl`: a conditional delete with that mark, or any other conditional write with a TTL.
  * - `conditional-delete`: any other conditional delete, which may still release a lock.
  */
-function allowanceOf(
-  { method, headers }: RequestHead,
-  { query }: Pick<KeyTarget, "query">,
-): Allowance {
+function allowanceOf({ method, headers, url = "" }: RequestHead): Allowance {
   if (headers["if-match"] === undefined) return "general";
   // The client library marks the value of a lock with `; lease=SECONDS` in its Content-Type.
   const hasLabel = isLabelled(headers["content-type"]);
   if (method === "DELETE") return hasLabel ? "release-or-ttl" : "conditional-delete";
-  const parameters = new URLSearchParams(query);
+  const parameters = new URLSearchParams(splitTarget(url).query);
   if ((method !== "PUT" && method !== "PATCH") || !parameters.has("ttl")) return "general";
   const isLease = hasLabel || (parameters.get("lease") ?? "false").toLowerCase() !== "false";
   return isLease ? "renewal" : "release-or-ttl";
@@ -353,7 +361,7 @@ function write(
   exchange.timing.begin("quorum");
   if (wait !== undefined) return startWrite(exchange, requested, modules);
   return modules.shedder.run(exchange, {
-    kind: kindOf(exchange.request, requested),
+    kind: kindOf(allowanceOf(exchange.request), content?.value.length ?? 0),
     keys: 1,
     timeoutMs,
     start: (leftMs) => startWrite(exchange, withTimeout(requested, leftMs), modules),
@@ -361,10 +369,8 @@ function write(
   });
 }
 
-function kindOf(request: RequestHead, { condition, content }: WriteRequest): RequestKind {
-  if ((content?.value.length ?? 0) > UNCOUNTED_BYTES_MAX) return "large-write";
-  if (condition === undefined) return "write";
-  const allowance = allowanceOf(request, splitTarget(request.url ?? ""));
+function kindOf(allowance: Allowance, valueBytes: number): RequestKind {
+  if (valueBytes > UNCOUNTED_BYTES_MAX) return "large-write";
   if (allowance === "general") return "write";
   return allowance === "renewal" ? "renewal" : "release";
 }

@@ -43,7 +43,7 @@ export interface RouteModules {
   /** The coordinator. */
   readonly operations: Operations;
   /** Every operation that does not wait for a change passes it on its way to the coordinator. */
-  readonly shedder: Pick<LoadShedder, "run">;
+  readonly shedder: Pick<LoadShedder, "isRefusing" | "refuse" | "run">;
   /** What this node knows about itself and its cluster. */
   readonly view: NodeView;
   /** Changes the cluster configuration. @throws KvError why the change was not made, or may not have been */
