@@ -97,7 +97,7 @@ export class LoadShedder {
     this.#options = options;
     this.#modules = modules;
     // Creates the series, so that the first overload shows as an increase.
-    for (const kind of Object.keys(LANES)) modules.telemetry.metrics.shedRequests.with(kind).add(0);
+    for (const kind of [...Object.keys(LANES), "handshake"]) modules.telemetry.metrics.shedRequests.with(kind).add(0);
   }
 
   /** @throws what `work.start` throws, or KvError `overloaded` */
@@ -138,9 +138,15 @@ export class LoadShedder {
     this.#endTurnSoon();
   }
 
-  queueHandshake(handshake: Handshake): void {
-    const now = this.#modules.clock.now();
-    this.#connections.queue(handshake, now);
+  queueHandshake({ begin, close }: Handshake): void {
+    const { clock, telemetry } = this.#modules;
+    const now = clock.now();
+    const refuse = (): void => {
+      telemetry.metrics.shedRequests.with("handshake").add();
+      this.#detector.refused(clock.now());
+      close();
+    };
+    this.#connections.queue({ begin, close: refuse }, now);
     if (this.#timer === undefined) this.#startUpdates(now);
     this.#endTurnSoon();
   }
@@ -173,7 +179,7 @@ export class LoadShedder {
       return await this.#start(work, { claim, lane, leftMs, now });
     }
     if (hasEntered) lane.release(claim);
-    this.#detector.left(hasEntered ? "abandoned" : "evicted");
+    this.#detector.left(hasEntered ? "abandoned" : "other");
     return await this.#reject(work, this.#detector.isOverloaded ? OVERLOADED : TIMED_OUT);
   }
 
@@ -253,8 +259,7 @@ export class LoadShedder {
       lane.evictQueuedBefore(now - (isOverloaded ? overdueMs : requestTimeoutMaxMs));
       lane.update({ elapsedMs, isIdle, now });
     }
-    const closed = this.#connections.update(now, requestTimeoutMaxMs);
-    if (closed > 0) telemetry.metrics.shedRequests.with("handshake").add(closed);
+    this.#connections.update(now, requestTimeoutMaxMs);
     telemetry.metrics.queuedRequests.with().set(lanes.reduce((sum, one) => sum + one.queued, 0));
     if (isOverloaded || this.#connections.delayMs(now) > 0) this.#endTurnSoon();
     // An idle node has no timer.
@@ -268,7 +273,7 @@ export class LoadShedder {
     const wasOverloaded = this.#detector.isOverloaded;
     const delayMs = Math.max(...[this.#connections, ...lanes].map((one) => one.delayMs(now)));
     const connections = this.#modules.connections() + this.#connections.queued;
-    this.#detector.update({ connections, delayMs }, now);
+    this.#detector.update({ at: now, connections, delayMs });
     const { isOverloaded, present: requests } = this.#detector;
     if (isOverloaded && !wasOverloaded)
       log.warn({ requests }, "the node is overloaded, and refuses some requests with 429");

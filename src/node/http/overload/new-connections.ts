@@ -7,7 +7,7 @@ export interface Handshake {
 }
 
 /** While connections keep arriving, they go first for `forMs` of every `everyMs`. */
-const PRIORITY = { everyMs: 200, forMs: 150, forMsInOverload: 60 };
+const PRIORITY = { everyMs: 200, forMs: 150, forMsInOverload: 30 };
 /** In overload, a handshake costs as much as several requests, and adds nothing to the throughput. */
 const HANDSHAKES = { perRequest: 0.1, perUpdate: 6, savedMax: 16, queuedMax: 16, waitMsMax: 500 };
 /** So many new connections between two updates show that clients have more requests than connections. */
@@ -44,7 +44,6 @@ export class NewConnections {
 
   queue(handshake: Handshake, since: Instant): void {
     if (this.#detector.isOverloaded && this.#handshakes.length >= HANDSHAKES.queuedMax) {
-      this.#detector.refused(since);
       return handshake.close();
     }
     this.#handshakes.push({ ...handshake, since });
@@ -67,7 +66,7 @@ export class NewConnections {
     const handshake = isOverloaded ? this.#handshakes.pop() : this.#handshakes.shift();
     if (handshake === undefined) return false;
     if (isOverloaded) this.#handshakeBudget -= 1;
-    this.#detector.left("finished");
+    this.#detector.left("other");
     handshake.begin();
     return true;
   }
@@ -85,19 +84,16 @@ export class NewConnections {
     return Math.max(this.#accepts, this.#previousAccepts) >= SHORTAGE_ACCEPTS_MIN;
   }
 
-  /** @returns how many connections it has closed */
-  update(now: Instant, waitMsMax: number): number {
+  update(now: Instant, waitMsMax: number): void {
     this.#earn(HANDSHAKES.perUpdate);
     this.#previousAccepts = this.#accepts;
     this.#accepts = 0;
     const limitMs = this.#detector.isOverloaded ? HANDSHAKES.waitMsMax : waitMsMax;
     const overdue = this.#handshakes.findLastIndex(({ since }) => now - since > limitMs) + 1;
     for (const { close } of this.#handshakes.splice(0, overdue)) {
-      this.#detector.left("evicted");
-      this.#detector.refused(now);
+      this.#detector.left("other");
       close();
     }
-    return overdue;
   }
 
   #earn(handshakes: number): void {

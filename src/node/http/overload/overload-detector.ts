@@ -3,14 +3,6 @@ import type { Instant } from "../../../ports/clock.ts";
 const SAMPLE_MS = 200;
 /** Callers that start together, or that a stall has held up, add to the backlog in fewer samples than this. */
 const SAMPLES_MIN = 5;
-/**
- * A caller opens a connection for each request that finds none free. Thousands of those keep both sides too busy to
- * recover, so a flood of them is judged sooner than the delay could show it.
- *
- * The kernel queues 512 connections, and further ones come back a second later. So callers that all connect at once add
- * fewer in one run of updates, or else in a shorter one.
- */
-const FLOOD = { connectionsMin: 600, returnedMin: 16, updatesMin: 5, updatesMax: 15 };
 /** The node falls behind in a sample if its excess of requests is above this share of those that it has finished. */
 const EXCESS_SHARE = 0.1;
 /** A queue with a shorter delay is no backlog. */
@@ -19,6 +11,14 @@ const STANDING_MS = 50;
 const OVERLOAD_DELAY_MS = 1_000;
 /** The same if no caller comes back for more, because the requests may then be one burst. */
 const BURST_DELAY_MS = 5_000;
+/**
+ * A caller opens a connection for each request that finds none free. Thousands of those keep both sides too busy to
+ * recover, so a flood of them is judged sooner than the delay could show it.
+ *
+ * The kernel queues 512 connections, and further ones come back a second later. So callers that all connect at once add
+ * fewer than this within the time, or else add them in fewer steps.
+ */
+const FLOOD = { connectionsMin: 600, withinMs: 950, stepsMin: 5, stepMin: 8 };
 /** The overload is over after this long without a refusal. */
 const CALM_MS = 2_000;
 /**
@@ -26,6 +26,17 @@ const CALM_MS = 2_000;
  * refusal would otherwise keep the node overloaded after a surge.
  */
 const WAIT_MS = { min: 100, max: 500, perSample: 2 };
+
+/** The state of the process at an update. */
+interface Reading {
+  readonly at: Instant;
+  readonly connections: number;
+  /** How long the oldest queued request or handshake has waited. */
+  readonly delayMs: number;
+}
+
+/** How a request has left: after it ran, because its caller gave up, or otherwise. */
+type Exit = "finished" | "abandoned" | "other";
 
 /**
  * Tells overload from a backlog that limits itself.
@@ -37,16 +48,17 @@ const WAIT_MS = { min: 100, max: 500, perSample: 2 };
 export class OverloadDetector {
   #isOverloaded = false;
   #waitMs = WAIT_MS.min;
-  #refusedAt: Instant = -Infinity;
+  #confirmedAt: Instant = -Infinity;
   #sampledAt: Instant = -Infinity;
   #samplesBehind = 0;
+  /** When callers were last seen to come back on their connections. */
+  #returnedAt: Instant = -Infinity;
   /** The requests and handshakes in this process, queued or running. */
   #present = 0;
   /** The most that were present since the backlog began. */
   #record = 0;
-  /** The updates in a row that have each found more connections. */
-  #flood = noFlood();
   #sample = emptySample();
+  #readings: readonly Reading[] = [];
 
   get isOverloaded(): boolean {
     return this.#isOverloaded;
@@ -61,67 +73,69 @@ export class OverloadDetector {
   }
 
   arrived({ reusesConnection }: { readonly reusesConnection: boolean }): void {
-    if (reusesConnection) {
-this.#sample.returned += 1;
-this.#flood.returned += 1;
-}
+    if (reusesConnection) this.#sample.returned += 1;
     this.#present += 1;
     if (this.#present <= this.#record) return;
     this.#record = this.#present;
     this.#sample.growth += 1;
   }
 
-  left(how: "finished" | "abandoned" | "evicted"): void {
+  left(exit: Exit): void {
     this.#present -= 1;
-    this.#sample[how] += 1;
+    this.#sample[exit] += 1;
   }
 
   refused(now: Instant): void {
-    if (this.#isOverloaded) this.#refusedAt = now;
+    if (this.#isOverloaded) this.#confirmedAt = now;
   }
 
-  /** @param delayMs how long the oldest queued request or handshake has waited */
-  update({ connections, delayMs }: { connections: number; delayMs: number }, now: Instant): void {
-    const isFlooded = this.#isFlooded(connections, delayMs);
-    const isBehind = now - this.#sampledAt >= SAMPLE_MS && this.#isBehind(delayMs, now);
-    if (!this.#isOverloaded) this.#waitMs = WAIT_MS.min;
-    if (isFlooded || isBehind) this.#refusedAt = now;
-    this.#isOverloaded = now - this.#refusedAt < CALM_MS;
+  update(reading: Reading): void {
+    const { at: now } = reading;
+    this.#readings = [...this.#readings.filter(({ at }) => now - at <= FLOOD.withinMs), reading];
+    const isBehind = now - this.#sampledAt >= SAMPLE_MS && this.#endSample(reading);
+    if (isBehind || (isFlood(this.#readings) && !this.#mayBeBurst(now))) this.#confirmedAt = now;
+    this.#isOverloaded = now - this.#confirmedAt < CALM_MS;
   }
 
-  #isFlooded(connections: number, delayMs: number): boolean {
-    if (connections <= (this.#flood.connections.at(-1) ?? 0)) this.#flood = noFlood();
-    const flood = this.#flood;
-    flood.connections = [...flood.connections.slice(-FLOOD.updatesMax), connections];
-    flood.hasQueued ||= delayMs >= STANDING_MS;
-    const [before = 0, ...since] = flood.connections;
-    const isLarge = connections - before >= FLOOD.connectionsMin && since.length >= FLOOD.updatesMin;
-    return isLarge && flood.hasQueued && flood.returned >= FLOOD.returnedMin;
-  }
-
-  #isBehind(delayMs: number, now: Instant): boolean {
+  /** @returns whether the node has been falling behind for too long */
+  #endSample({ at: now, delayMs }: Reading): boolean {
     const { abandoned, finished, growth, returned } = this.#sample;
     const tolerated = finished * EXCESS_SHARE;
     const isGivenUp = abandoned > tolerated;
     this.#sample = emptySample();
     this.#sampledAt = now;
-    if (delayMs < STANDING_MS) this.#record = this.#present;
-    const isBehind = delayMs >= STANDING_MS && growth + abandoned > tolerated;
-    this.#samplesBehind = isBehind ? this.#samplesBehind + 1 : 0;
-    const waitMs = isGivenUp ? WAIT_MS.min : this.#waitMs + WAIT_MS.perSample;
-    this.#waitMs = Math.min(WAIT_MS.max, waitMs);
-    const delayMsMax = returned > tolerated ? OVERLOAD_DELAY_MS : BURST_DELAY_MS;
-    return this.#samplesBehind >= SAMPLES_MIN && (isGivenUp || delayMs >= delayMsMax);
+    if (returned > tolerated) this.#returnedAt = now;
+    const mayWaitLonger = this.#isOverloaded && !isGivenUp;
+    this.#waitMs = mayWaitLonger
+      ? Math.min(WAIT_MS.max, this.#waitMs + WAIT_MS.perSample)
+      : WAIT_MS.min;
+    if (delayMs < STANDING_MS) {
+      this.#record = this.#present;
+      this.#samplesBehind = 0;
+      return false;
+    }
+    const step = growth + abandoned > tolerated ? 1 : -1;
+    this.#samplesBehind = Math.min(SAMPLES_MIN, Math.max(0, this.#samplesBehind + step));
+    const delayMsMax = this.#mayBeBurst(now) ? BURST_DELAY_MS : OVERLOAD_DELAY_MS;
+    return this.#samplesBehind === SAMPLES_MIN && (isGivenUp || delayMs >= delayMsMax);
+  }
+
+  #mayBeBurst(now: Instant): boolean {
+    return now - this.#returnedAt > OVERLOAD_DELAY_MS;
   }
 }
 
-function noFlood(): { connections: number[]; returned: number; hasQueued: boolean } {
-  return { connections: [], returned: 0, hasQueued: false };
+function isFlood(readings: readonly Reading[]): boolean {
+  const steps = readings.map(
+    ({ connections }, at) => connections - (readings[at - 1]?.connections ?? connections),
+  );
+  return (
+    steps.reduce((sum, step) => sum + step) >= FLOOD.connectionsMin &&
+    steps.filter((step) => step >= FLOOD.stepMin).length >= FLOOD.stepsMin &&
+    readings.some(({ delayMs }) => delayMs >= STANDING_MS)
+  );
 }
 
-function emptySample(): Record<
-  "growth" | "returned" | "finished" | "abandoned" | "evicted",
-  number
-> {
-  return { growth: 0, returned: 0, finished: 0, abandoned: 0, evicted: 0 };
+function emptySample(): Record<Exit | "growth" | "returned", number> {
+  return { growth: 0, returned: 0, finished: 0, abandoned: 0, other: 0 };
 }
