@@ -75,6 +75,11 @@ export const COMMANDS: readonly BenchCommand[] = [
     options: ["--before COMMIT", "--rounds 3", "--seconds 4", "--callers 512", "--cores 0.15|all"],
   },
   {
+    name: "surge",
+    summary: "successful against offered load, up to ten times the capacity, compared with etcd",
+    options: ["--stores lww,strong,etcd", "--factors 0.5,1,2,4,10", "--seconds 12", "--cores 0.15", "--write"],
+  },
+  {
     name: "tail",
     summary: "tail latency under faults and bursts, with and without hedged requests",
     options: ["--seconds 10", "--rate 500", OUT],

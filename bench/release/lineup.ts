@@ -214,6 +214,10 @@ export class Lineup implements AsyncDisposable {
     );
   }
 
+  beforeStop(action: () => unknown): void {
+    this.#stops.push(action);
+  }
+
   /** In reverse order, so that clients stop before their servers. */
   async [Symbol.asyncDispose](): Promise<void> {
     for (let stop = this.#stops.pop(); stop !== undefined; stop = this.#stops.pop()) await stop();

@@ -559,8 +559,9 @@ export class HttpApi {
       this.#connectionsToShed -= 1;
       return true;
     }
-    // A member keeps a connection only while no worker is available.
-    return this.#isNodeDraining() || this.#modules.workers?.isAvailable === true;
+    // A member keeps a connection only while no worker is available, or they come faster than it can hand them over.
+    const isForWorker = this.#modules.workers?.isAvailable === true && !this.#shedder.needsConnections;
+    return this.#isNodeDraining() || isForWorker;
   };
 
   readonly #isNodeDraining = (): boolean => this.#modules.view.state === "draining";

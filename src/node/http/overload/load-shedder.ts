@@ -132,6 +132,11 @@ export class LoadShedder {
     this.#endTurnSoon();
   }
 
+  /** Whether a client that has to reconnect now would add to an overload. */
+  get needsConnections(): boolean {
+    return this.#detector.isOverloaded || (this.#timer !== undefined && this.#connections.areScarce);
+  }
+
   /** Called for each new connection. */
   accepted(): void {
     this.#connections.accepted();

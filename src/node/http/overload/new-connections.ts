@@ -11,7 +11,7 @@ const PRIORITY = { everyMs: 200, forMs: 150, forMsInOverload: 30 };
 /** In overload, a handshake costs as much as several requests, and adds nothing to the throughput. */
 const HANDSHAKES = { perRequest: 0.1, perUpdate: 6, savedMax: 16, queuedMax: 16, waitMsMax: 500 };
 /** So many new connections between two updates show that clients have more requests than connections. */
-const SHORTAGE_ACCEPTS_MIN = 8;
+const SHORTAGE_ACCEPTS_MIN = 4;
 
 /**
  * Brings new connections out of the kernel's queue, where their delay is invisible and a health probe waits with them.
