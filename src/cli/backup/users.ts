@@ -30,11 +30,15 @@ interface BackupModules {
 
 /** A failure only costs the backup its users, because its keys are worth having without them. */
 export async function usersToBackUp(
-  { hadUsers, isWanted }: { readonly hadUsers: boolean; readonly isWanted: boolean },
+  {
+    hadUsers,
+    includeUsers = false,
+  }: { readonly hadUsers: boolean; readonly includeUsers?: boolean },
   { client, onNote, signal, warn }: BackupModules,
 ): Promise<Manifest["users"]> {
-  if (hadUsers && !isWanted) await onNote("the backup does not include the users: --no-users");
-  if (!hadUsers || !isWanted) return undefined;
+  if (hadUsers && !includeUsers)
+    await onNote("the backup does not include the users; an operator can add --include-users");
+  if (!hadUsers || !includeUsers) return undefined;
   let why = "they are in a file on the nodes; back up that file";
   try {
     const exported = await client.admin.exportUsers({ timeoutMs: ROW_TIMEOUT_MS, signal });
@@ -78,7 +82,7 @@ export async function planUsers(
     throw new CliError(
       EXIT.notFound,
       "the backup has no users; nothing was restored",
-      "Omit --include-users.",
+      "Omit --include-users, or use a backup that was created with it.",
     );
   const saved = parseUsersJson(manifest.users);
   const store = new ClusterStore(command, output, signal);

@@ -15,9 +15,13 @@ test("backups and buckets change no access silently", async () => {
   expect(await run("bucket rm reports --yes")).toMatchObject(granted);
 
   const omitted = "the backup does not include";
-  expect(await run(`backup create ${folder}/all`)).toMatchObject(exitWith(0, "users 3,"));
-  expect(await run(`backup create ${folder}/none --no-users`)).toMatchObject(exitWith(0, omitted));
-  expect(await kvAt(n1, shop)(`backup create ${folder}/own`)).toMatchObject(exitWith(0, omitted));
+  expect(await run(`backup create ${folder}/all --include-users`)).toMatchObject(
+    exitWith(0, "users 3,"),
+  );
+  expect(await run(`backup create ${folder}/none`)).toMatchObject(exitWith(0, omitted));
+  expect(await kvAt(n1, shop)(`backup create ${folder}/own --include-users`)).toMatchObject(
+    exitWith(0, omitted),
+  );
   expect(await run(`backup restore ${folder}/own`)).toMatchObject(exitWith(0, omitted));
   expect(await run(`backup restore ${folder}/none --include-users`)).toMatchObject(
     exitWith(3, "no users"),

@@ -55,8 +55,7 @@ interface CreateFlags extends GlobalFlags {
   readonly since?: string;
   readonly consistent?: boolean;
   readonly includeLeases?: boolean;
-  /** false: `--no-users`. */
-  readonly users: boolean;
+  readonly includeUsers?: boolean;
 }
 
 export function addBackupCreate(group: KvCommand, shell: Shell): void {
@@ -71,7 +70,7 @@ export function addBackupCreate(group: KvCommand, shell: Shell): void {
     )
     .option("--consistent", "copy the strong buckets as of one moment, or fail")
     .option("--include-leases", "also copy held locks and other leases")
-    .option("--no-users", "leave out the users and the hashes of their tokens")
+    .option("--include-users", "also copy the users, with the hashes of their tokens")
     .examples(
       "kv backup create /backups",
       "kv backup create /backups --consistent",
@@ -84,7 +83,7 @@ export function addBackupCreate(group: KvCommand, shell: Shell): void {
 
 const DESCRIPTION = `Writes the buckets that you may read to a new compressed file, and prints its
 name. Exit code 9: the backup is partial because a bucket was unavailable, or
-one that --since needs is damaged. An operator's backup includes the users.
+one that --since needs is damaged.
 
 To keep transactions whole, it may pause new ones, for up to a second at a
 time. That needs the role operator, and a node rather than a proxy in -e.
@@ -147,7 +146,7 @@ async function create(
         : await deletedKeysFinder({ clusterId, folder: dirname(file) }, modules);
     const hadUsers = typeof status.access?.users === "string";
     const warn = (text: string) => progress.print(() => output.warn(text));
-    const users = () => usersToBackUp({ hadUsers, isWanted: flags.users }, { ...modules, warn });
+    const users = () => usersToBackUp({ ...flags, hadUsers }, { ...modules, warn });
     const made = await createBackup(
       { ...cluster, earlier, hadUsers },
       { ...modules, ...mode, ...leases, findDeleted, users },
