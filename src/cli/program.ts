@@ -56,8 +56,8 @@ import type { Shell } from "./shell.ts";
 import { escapeControls } from "./output/terminal-text.ts";
 import { withoutCredentials } from "./output/typed-credentials.ts";
 
-/** From sysexits.h. systemd shows it as 78/CONFIG. */
-const EX_CONFIG = 78;
+/** From sysexits.h. systemd shows it as 75/TEMPFAIL. */
+const EX_TEMPFAIL = 75;
 
 /** @returns the exit code; never throws. */
 export async function run(argv: readonly string[], shell: Shell): Promise<number> {
@@ -69,22 +69,21 @@ export async function run(argv: readonly string[], shell: Shell): Promise<number
     };
   const program = buildProgram(shell, wrapAction, argv);
   const outputOf = () => new Output(outputOptions(program.opts<GlobalFlags>()), shell);
-  // The systemd unit must tell a wrong option, which no restart fixes, from a late address. Elsewhere both exit with 2.
-  const usageCode = shell.env["QUORATE_EX_CONFIG"] === "1" ? EX_CONFIG : EXIT.usage;
   try {
     await program.parseAsync(asFlag(argv, program), { from: "user" });
     return exitCode;
   } catch (error) {
     // commander has already printed its message; help and version are not failures.
-    if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : usageCode;
+    if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     // The reader has closed the pipe, as in `kv export … | head`.
     if (hasErrno(error, "EPIPE")) return EXIT.ok;
     // The error of a stream that the signal closed says only that it was closed, not why.
     const reason: unknown = hasErrno(error, "ABORT_ERR") ? shell.signal.reason : error;
     const typed = [...argv, shell.env[SETTINGS.endpoints.variable] ?? ""];
     await outputOf().error(reason, typed.filter(isUrlWithCredentials));
-    const code = exitCodeOf(reason);
-    return code === EXIT.usage && !isAddressLate(reason) ? usageCode : code;
+    // The systemd unit must tell a late address from a wrong option, which no restart fixes. Elsewhere both exit with 2.
+    if (shell.env["QUORATE_EX_TEMPFAIL"] === "1" && isAddressLate(reason)) return EX_TEMPFAIL;
+    return exitCodeOf(reason);
   }
 }
 

@@ -99,10 +99,10 @@ describe.skipIf(!["systemd-analyze", "strace"].map(needs).every(Boolean))(
 
       // A peer without an address is an invalid option.
       expect(directiveWords("RestartPreventExitStatus")).toEqual([exitCode({ KV_PEERS: "n1" })]);
-      // Without the unit's variable, the codes are those of 0.9.0.
-      expect(exitCode({ KV_PEERS: "n1", QUORATE_EX_CONFIG: "" })).toBe("2");
-      for (const QUORATE_EX_CONFIG of ["1", ""])
-        expect(exitCode({ KV_LISTEN: "192.0.2.1:7080", QUORATE_EX_CONFIG })).toBe("2");
+      expect(directiveWords("RestartPreventExitStatus")).toEqual(["2"]);
+      expect(exitCode({ KV_LISTEN: "192.0.2.1:7080" })).toBe("75");
+      // Without the unit's variable, the code is that of 0.9.0.
+      expect(exitCode({ KV_LISTEN: "192.0.2.1:7080", QUORATE_EX_TEMPFAIL: "" })).toBe("2");
       // "secret" is a file, so no data directory can be created below it.
       expect(exitCode({ KV_DATA: join(folder, "secret", "data") })).toBe("1");
     });

@@ -127,9 +127,7 @@ test("kv --help lists every exit code", async () => {
   }
 });
 
-test("a wrong option exits with 78 only under the systemd unit", async () => {
-  expect((await kv(["serve", "--mistyped"])).exitCode).toBe(2);
-  expect((await kv(["serve", "--mistyped"], { env: { QUORATE_EX_CONFIG: "1" } })).exitCode).toBe(
-    78,
-  );
+test("a wrong option exits with 2, also under the systemd unit", async () => {
+  for (const env of [{}, { QUORATE_EX_TEMPFAIL: "1" }])
+    expect((await kv(["serve", "--mistyped"], { env })).exitCode).toBe(2);
 });
