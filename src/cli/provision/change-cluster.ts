@@ -1,6 +1,7 @@
 import { exposureWarnings } from "../../node/io/files/exposure.ts";
 import { changeFile } from "../files/change-file.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
+import { fallbackOf } from "../users/tokens.ts";
 import { DAYS_DEFAULT, issueCertificates, serversOf, type Server } from "./certificates.ts";
 import { FILES, PRIVATE, type ClusterDirectory } from "./cluster-directory.ts";
 import { openClusterClient, queryCluster, type ClusterState } from "./cluster-state.ts";
@@ -62,7 +63,10 @@ export function changeCluster(
     const state = await queryCluster(client, before, context);
     const inventory = { ...(await edit(state)), profile };
     checkNodes(inventory.nodes);
-    await refreshInitialUsers(state.snapshot && client, context, { savesFallback: !isRenewal });
+    const savesFallback =
+      command.getOptionValue("tokenFallback") === true ||
+      directory.has(fallbackOf(FILES.operatorToken));
+    await refreshInitialUsers(state.snapshot && client, context, { savesFallback });
     const identityOf = ({ certFile, hosts }: Server): string => [certFile, ...hosts].join();
     const issued = new Set(serversOf(state.inventory).map(identityOf));
     // A node that moves gets a later certificate, by which other copies of the directory can tell.

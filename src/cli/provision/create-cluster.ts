@@ -39,7 +39,7 @@ export function createCluster(inventory: Inventory, context: Context): Promise<s
  * any content, so no existing file can be lost.
  */
 export async function buildDirectory<T>(
-  { directory }: Context,
+  { directory, command }: Context,
   fill: (draft: ClusterDirectory) => Promise<T>,
 ): Promise<T> {
   const target = resolve(directory.path);
@@ -57,6 +57,10 @@ export async function buildDirectory<T>(
   try {
     await draft.write(".gitignore", "# Keys and tokens must not be committed.\n*\n");
     const result = await fill(draft);
+    if (command.getOptionValue("tokenFallback") === true) {
+      const token = await draft.read(FILES.operatorToken);
+      await saveFallback(draft.pathOf(FILES.operatorToken), token.trim());
+    }
     await rename(draft.path, target).catch(fail);
     await syncDirectory(dirname(target));
     return result;
@@ -95,7 +99,5 @@ export async function writeTokens(
     },
   };
   await directory.write(FILES.initialUsers, jsonText({ users }));
-  const token = await directory.read(FILES.operatorToken);
-  await saveFallback(directory.pathOf(FILES.operatorToken), token.trim());
   return users;
 }

@@ -14,7 +14,8 @@ export function newToken(): { readonly token: string; readonly tokenSha256: stri
 
 /**
  * A second copy of a token, which `kv` reads if the token's file is empty. In `kv user set … --new-token > FILE`, the
- * shell empties FILE before `kv` starts. `kv init` creates the copy, and only a token that works is saved in it.
+ * shell empties FILE before `kv` starts. Only a token that works is saved in it. It takes `kv init --token-fallback`,
+ * because a script that moves the token to a vault would otherwise leave the copy behind.
  */
 export function fallbackOf(tokenFile: string): string {
   return `${tokenFile}.fallback`;

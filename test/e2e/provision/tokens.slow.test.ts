@@ -32,7 +32,7 @@ async function oneNode() {
     kill = () => (child.kill("SIGKILL"), exit);
     await vi.waitFor(() => sh("kv put greeting hello"), WAIT);
   };
-  await sh(`kv init prod 127.0.0.1:${(await freePorts(2)).join(":")}`);
+  await sh(`kv init prod --token-fallback 127.0.0.1:${(await freePorts(2)).join(":")}`);
   await sh("cp prod/operator.token first.token");
   await start();
   const expectRevoked = (file: string): Promise<void> =>
@@ -67,9 +67,11 @@ test("an emptied node accepts no token that was revoked before its bundle was up
     await expectRevoked(file);
 });
 
-test("a renewal adds no copy of the token, and keeps the revision if the token is revoked", async () => {
+test("only --token-fallback adds a copy of the token, and a renewal keeps the revision if the token is revoked", async () => {
   const { sh } = await oneNode();
   await sh("rm prod/*.fallback; kv cert renew prod; test ! -e prod/operator.token.fallback");
+  await sh("kv init prod --update; test ! -e prod/operator.token.fallback");
+  await sh("kv init prod --update --token-fallback; cmp prod/operator.token prod/*.fallback");
   await sh("kv user set operator --new-token > new.token; cp prod/n1/revision revision");
   expect(await sh("kv cert renew prod; cmp revision prod/n1/revision")).toContain("current token");
 });

@@ -70,6 +70,10 @@ export function addInit(program: KvCommand, shell: Shell): void {
     .option("--names <HOST,…>", "more names or addresses for these nodes' certificates", parseHosts)
     .option("--proxy <HOST,…>", "add names or addresses of nginx, besides localhost", parseHosts)
     .option("--proxy-port <PORT>", `nginx's HTTPS port (default: ${PROXY_PORT})`, parsePort)
+    .option(
+      "--token-fallback",
+      "keep a copy of operator.token, which kv uses if that file is empty",
+    )
     .examples(
       "kv init prod n1@a=10.0.0.1 n2@b=10.0.0.2 n3@c=kv3.example.com",
       "kv init prod --add n4@a=10.0.0.4",

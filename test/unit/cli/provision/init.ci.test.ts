@@ -48,7 +48,11 @@ test("all files are private and ignored by Git, and no bundle has the CA's key o
   for (const secret of ["ca.key", "operator.token", "prometheus.token"])
     expect(
       Object.values(contents()).filter((text) => text.includes(read(secret).trim())),
-    ).toHaveLength(secret === "operator.token" ? 2 : 1);
+    ).toHaveLength(1);
+});
+
+test("--token-fallback keeps a copy of the operator's token", async () => {
+  await run("init DIR 192.0.2.1 --token-fallback");
   expect(read("operator.token.fallback")).toBe(read("operator.token"));
 });
 
