@@ -85,7 +85,8 @@ export function changeCluster(
     });
     await writeBundles(directory, inventory, before.nodes);
     // The bundles may have a revoked token and former peers, so they must not outrank the installed ones.
-    if (!state.isTokenRejected) await writeRevisions(directory, inventory);
+    if (!state.isTokenRejected)
+      await writeRevisions(directory, inventory, state.snapshot ? "current" : "unconfirmed");
     const configs = await writeServiceConfigs(directory, inventory, output);
     const kv = isRenewal
       ? "kv"

@@ -75,20 +75,32 @@ export async function writeBundles(
 export async function writeRevisions(
   directory: ClusterDirectory,
   { nodes }: Inventory,
+  source: "current" | "unconfirmed" = "current",
 ): Promise<void> {
-  for (const { id } of nodes) await writeRevision(directory, id);
+  for (const { id } of nodes) await writeRevision(directory, id, source);
 }
 
-/** The revision rises with each change, also if the clock goes back, so that `kv install` can refuse an earlier copy. */
-async function writeRevision(directory: ClusterDirectory, id: string): Promise<void> {
+/**
+ * The revision rises with each change, also if the clock goes back, so that `kv install` can refuse an earlier copy.
+ * If no node has confirmed the directory, it rises by only 1 ms. Last year's directory could otherwise outrank the
+ * installed bundles during an outage, and bring back a revoked token.
+ */
+async function writeRevision(
+  directory: ClusterDirectory,
+  id: string,
+  source: "current" | "unconfirmed",
+): Promise<void> {
   const hash = createHash("sha256");
   for (const name of [FILES.formerSecret, ...Object.values(BUNDLE_FILES)])
     hash.update(`${await directory.readOptional(join(id, name))}\0`);
   const checksum = hash.digest("hex").slice(0, 16);
   const old = await directory.readOptional(join(id, REVISION_FILE));
-  if (old?.includes(checksum) === true) return;
-  const revision = new Date(Math.max(Date.now(), revisionOf(old) + 1)).toISOString();
-  await directory.write(join(id, REVISION_FILE), `${revision} ${checksum}\n`);
+  const isCurrent = source === "current";
+  if (old?.includes(isCurrent ? `${checksum} current` : checksum) === true) return;
+  const revision = new Date(
+    Math.max(isCurrent ? Date.now() : 0, revisionOf(old) + 1),
+  ).toISOString();
+  await directory.write(join(id, REVISION_FILE), `${revision} ${checksum} ${source}\n`);
 }
 
 export function isSamePlace(a: InventoryNode, b: InventoryNode): boolean {

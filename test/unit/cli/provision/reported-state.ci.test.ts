@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { join } from "node:path";
 import { beforeEach, expect, onTestFinished, test } from "vitest";
+import { revisionOf } from "../../../../src/cli/provision/bundle.ts";
 import { freePorts } from "../../../support/processes/free-ports.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
@@ -24,12 +25,14 @@ const STATUS = {
 let home = "";
 let nodes: readonly object[] = [];
 let isTokenValid = true;
+let isReachable = true;
 
 const pathOf = (file: string): string => join(home, "prod", file);
 const read = (file: string): string => readFileSync(pathOf(file), "utf8");
 
 beforeEach(async () => {
   [home, nodes, isTokenValid] = [temporaryFolder(), [{ node: "n1", status: STATUS }], true];
+  isReachable = true;
   const [port] = await freePorts(1);
   await run(`init DIR 127.0.0.1:${port}:1`, 0);
   const files = { cert: read("n1/node.pem"), key: read("n1/node.key") };
@@ -45,6 +48,7 @@ beforeEach(async () => {
         })
         .end(JSON.stringify(isAllowed ? body : problem));
   });
+  server.on("secureConnection", (socket) => isReachable || socket.destroy());
   onTestFinished(() => void server.close());
   await once(server.listen(port, "127.0.0.1"), "listening");
 });
@@ -97,4 +101,14 @@ test("a directory whose token is rejected keeps its revision until a node confir
   isTokenValid = true;
   await run("init DIR --update", 0);
   expect(read("n1/revision") > revision).toBe(true);
+});
+
+test("a directory that reaches no node outranks only its own earlier bundles", async () => {
+  const [own, installedLater] = [revisionOf(read("n1/revision")), Date.now()];
+  isReachable = false;
+  await run("cert renew DIR", 0);
+  expect(revisionOf(read("n1/revision"))).toBe(own + 1);
+  isReachable = true;
+  await run("init DIR --update", 0);
+  expect(revisionOf(read("n1/revision"))).toBeGreaterThan(installedLater);
 });
