@@ -10,6 +10,7 @@ export const FILES = {
   inventory: "inventory.json",
   ca: BUNDLE_FILES.tlsCa,
   caKey: "ca.key",
+  nextCa: "ca-next.pem",
   nextCaKey: "ca-next.key",
   formerCa: "ca-former.pem",
   secret: BUNDLE_FILES.secretFile,

@@ -14,6 +14,7 @@ import { openClient } from "../open-client.ts";
 import { shellWord } from "../output/quoting.ts";
 import { explicitFlags } from "../settings/apply.ts";
 import { examine } from "../status/examine.ts";
+import type { GlobalFlags } from "../settings/global-flags.ts";
 import { fallbackOf } from "../users/tokens.ts";
 import { canonicalHost, readCertificates } from "./bundle.ts";
 import { undoesCaChange } from "./ca-order.ts";
@@ -47,14 +48,13 @@ export async function openClusterClient(
   const flag = (name: "cert" | "key" | "tokenFile"): string | undefined =>
     explicitFlags(command).get(name)?.toString();
   const ca = directory.pathOf(FILES.ca);
+  const endpoints = nodes.map(endpointOf).join();
+  const { cert, key } = command.optsWithGlobals<GlobalFlags>();
+  // KV_CERT and KV_KEY may be meant for another cluster, so only the flags must name usable files.
   const open = (tokenFile: string | undefined): Promise<KvClient> =>
-    openClient({
-      endpoints: nodes.map(endpointOf).join(),
-      ca,
-      cert: flag("cert"),
-      key: flag("key"),
-      tokenFile,
-    });
+    openClient({ endpoints, ca, cert, key, tokenFile }).catch(() =>
+      openClient({ endpoints, ca, cert: flag("cert"), key: flag("key"), tokenFile }),
+    );
   if (flag("tokenFile") !== undefined) return open(flag("tokenFile"));
   // The token may be kept elsewhere. The nodes then confirm nothing, which the caller reports.
   return open(directory.pathOf(FILES.operatorToken)).catch(() => open(undefined));

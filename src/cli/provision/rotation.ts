@@ -21,6 +21,9 @@ import { factsOf } from "../../node/io/files/certificate-chain.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { requireCheckable } from "../member/ok-to-stop.ts";
 import { shellWord } from "../output/quoting.ts";
+import { explicitFlags } from "../settings/apply.ts";
+import type { GlobalFlags } from "../settings/global-flags.ts";
+import { SETTINGS } from "../settings/table.ts";
 import { readCertificates } from "./bundle.ts";
 import { generationOf } from "./ca-order.ts";
 import { addNextCa, certFileOf, factsIn, readCa, serversOf } from "./certificates.ts";
@@ -89,10 +92,21 @@ export async function rotate(flags: RotateFlags, context: Context): Promise<Prog
   return pending ?? { state: "done", summary, next: [] };
 }
 
+/** The next call, with the flags that every call needs. */
+export function repeatCommand({ without }: RotateFlags, { directory, command }: Context): string {
+  const words = [directory.path];
+  for (const name of ["cert", "key", "tokenFile"] as const) {
+    const file = explicitFlags(command).get(name);
+    if (file !== undefined) words.push(SETTINGS[name].flag, String(file));
+  }
+  if (without !== undefined) words.push("--without", without.join());
+  return `kv rotate ${words.map((word) => shellWord(word)).join(" ")}`;
+}
+
 function surveyOf({ inventory, snapshot }: ClusterState, { without = [] }: RotateFlags): Survey {
   if (snapshot === undefined) {
     const advice =
-      "Repeat the command once `kv status` shows a ready node. It needs an operator's token.";
+      "Repeat the command once `kv status` shows a ready node. It needs an operator's token, and --cert and --key if the nodes verify clients.";
     throw new CliError(EXIT.unreachable, "no node has reported the cluster's state", advice);
   }
   const running: Running[] = [];
@@ -163,7 +177,7 @@ async function start(
 /** @returns undefined if every node has completed the directory's stage */
 async function pendingWork(
   { running, snapshot, unknown, unreported }: Survey,
-  { acceptDowntime = false }: RotateFlags,
+  flags: RotateFlags,
   directory: ClusterDirectory,
 ): Promise<Progress | undefined> {
   if (unknown.size > 0) {
@@ -199,7 +213,14 @@ async function pendingWork(
     };
   }
   const stale = running.find((it) => it.secrets.join() !== secrets || it.tls.hasRemovedCa);
-  if (stale === undefined) return undefined;
+  return stale && restartOf(stale, snapshot, flags);
+}
+
+function restartOf(
+  stale: Running,
+  snapshot: ClusterSnapshot,
+  { acceptDowntime = false, without = [] }: RotateFlags,
+): Progress {
   const ids = [stale.report.node];
   requireCheckable(snapshot, ids);
   const check = withRestartCheck(checkStop(snapshot, ids, acceptDowntime), snapshot, ids);
@@ -210,10 +231,13 @@ async function pendingWork(
       summary: `It is safe to restart ${id}.`,
       next: [restartStep(stale.node)],
     };
+  const dead = without.filter((it) => snapshot.source.members.some((member) => member.id === it));
+  const repeat =
+    dead.length === 0
+      ? "Repeat this command."
+      : `Repeat this command. If the quorums need ${listed(dead)}, first follow docs/operate/recovery.md#replace-a-dead-node, and omit --without.`;
   const advice =
-    check.verdict === "downtime"
-      ? "If these requests may fail, add --accept-downtime."
-      : "Repeat this command.";
+    check.verdict === "downtime" ? "If these requests may fail, add --accept-downtime." : repeat;
   return waiting(`Waiting to restart ${id}: ${[...check.causes, ...check.effects].join("; ")}.`, [
     `# ${advice}`,
   ]);
@@ -226,22 +250,11 @@ async function advance(
   context: Context,
 ): Promise<Progress | undefined> {
   const { directory } = context;
-  const again = `kv rotate ${shellWord(directory.path)}`;
+  const again = repeatCommand(flags, context);
   if (directory.has(FILES.nextCaKey)) {
-    if (flags.clientsReady === true) {
-      await switchCa(survey, context);
-      return undefined;
-    }
-    const isVerified = survey.running.some(
-      (it) => it.report.status?.access?.clients === "verified",
-    );
-    return waiting("The nodes trust the new CA, but your clients must trust it too.", [
-      `# Give ${directory.pathOf(FILES.ca)}, which has both CAs, to every client, nginx, Prometheus and mirror site.`,
-      ...(isVerified
-        ? [`# Sign new client certificates with ${directory.pathOf(FILES.nextCaKey)}.`]
-        : []),
-      `# Once they have loaded it: ${again} --clients-ready`,
-    ]);
+    const gate = await pendingClients(survey, flags, context);
+    if (gate === undefined) await switchCa(survey, context);
+    return gate;
   }
   if (directory.has(FILES.formerCa)) {
     const behind = await outdatedProxies(survey.inventory, directory);
@@ -267,19 +280,52 @@ async function advance(
   return undefined;
 }
 
-/** The old keys go too, because they may have leaked. `changeCluster` then issues what is missing. */
-async function switchCa(
-  { inventory, running }: Survey,
-  { directory, output }: Context,
-): Promise<void> {
+/** @returns undefined once the clients can do without the old CA, as far as `kv` can tell */
+async function pendingClients(
+  survey: Survey,
+  flags: RotateFlags,
+  context: Context,
+): Promise<Progress | undefined> {
+  const { directory, command } = context;
+  const trust = `# Give ${directory.pathOf(FILES.ca)}, which has both CAs, to every client, nginx, Prometheus and mirror site.`;
+  const confirm = `# Once they have loaded it: ${repeatCommand(flags, context)} --clients-ready`;
+  const summary = "The nodes trust the new CA, but your clients must trust it too.";
+  if (survey.running.every((it) => it.report.status?.access?.clients !== "verified"))
+    return flags.clientsReady === true ? undefined : waiting(summary, [trust, confirm]);
+  // OpenSSL signs with the first certificate of a file, which in ca.pem is the old one.
+  await directory.write(FILES.nextCa, (await readCa(directory, FILES.nextCaKey)).pem);
+  const sign = `# Give every client, also kv and nginx, a certificate signed with ${directory.pathOf(FILES.nextCa)} and ${directory.pathOf(FILES.nextCaKey)}.`;
+  if (flags.clientsReady !== true) return waiting(summary, [trust, sign, confirm]);
+  const { cert } = command.optsWithGlobals<GlobalFlags>();
+  const chain = cert === undefined ? [] : await readCertificates(cert);
+  const former = await formerCas(survey, directory);
+  if (!chain.some((own) => former.some((ca) => own.verify(ca.publicKey)))) return undefined;
+  return waiting(`Your own certificate ${cert} is from the old CA, so the nodes would reject it.`, [
+    sign,
+    confirm,
+  ]);
+}
+
+/** The CAs that the next one replaces. Any other is the operator's own, and stays. */
+async function formerCas(
+  { running }: Survey,
+  directory: ClusterDirectory,
+): Promise<readonly X509Certificate[]> {
   const next = await readCa(directory, FILES.nextCaKey);
-  const isFormer = (ca: X509Certificate): boolean =>
-    !ca.checkPrivateKey(next.key) &&
-    (generationOf(factsOf(ca)) > 0 ||
-      running.some(({ tls }) => tls.chain.includes(factsOf(ca).keyId)));
   const cas = await readCertificates(directory.pathOf(FILES.ca));
-  await directory.write(FILES.formerCa, cas.filter(isFormer).join(""));
-  for (const { certFile, keyFile } of serversOf(inventory))
+  return cas.filter(
+    (ca) =>
+      !ca.checkPrivateKey(next.key) &&
+      (generationOf(factsOf(ca)) > 0 ||
+        running.some(({ tls }) => tls.chain.includes(factsOf(ca).keyId))),
+  );
+}
+
+/** The old keys go too, because they may have leaked. `changeCluster` then issues what is missing. */
+async function switchCa(survey: Survey, { directory, output }: Context): Promise<void> {
+  await directory.write(FILES.formerCa, (await formerCas(survey, directory)).join(""));
+  await directory.remove(FILES.nextCa);
+  for (const { certFile, keyFile } of serversOf(survey.inventory))
     for (const file of [certFile, keyFile]) await directory.remove(file);
   await directory.rename(FILES.nextCaKey, FILES.caKey);
   await output.warn(`if you use nginx, deploy and reload ${nginxFiles(directory)}`);

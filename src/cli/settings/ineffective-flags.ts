@@ -38,8 +38,8 @@ export function ineffectiveFlags(command: Command, env: Env): string | undefined
       "`kv help serve` lists the options of a node, such as --tls-cert.",
     );
   }
-  if (path === "init" || group === "cert") {
-    const ineffective = typed(path === "init" ? ["endpoints", ...FOR_TLS] : CONNECTION);
+  if (path === "init" || path === "rotate" || group === "cert") {
+    const ineffective = typed(["endpoints", "ca", ...(group === "cert" ? ["profile"] : [])]);
     return ineffective === ""
       ? undefined
       : `${ineffective} has no effect on \`kv ${path}\`, which uses the nodes in DIR`;

@@ -1,10 +1,9 @@
 import { InvalidArgumentError, type Command } from "commander";
 import { EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
-import { shellWord } from "../../output/quoting.ts";
 import { ClusterDirectory } from "../../provision/cluster-directory.ts";
 import { stepsText } from "../../provision/install-steps.ts";
-import { rotate, type RotateFlags } from "../../provision/rotation.ts";
+import { repeatCommand, rotate, type RotateFlags } from "../../provision/rotation.ts";
 import { listOf } from "../../settings/table.ts";
 import type { Shell } from "../../shell.ts";
 
@@ -28,17 +27,11 @@ export function addRotate(program: KvCommand, shell: Shell): void {
     .option("--accept-downtime", "also restart a node that a bucket cannot spare")
     .examples("kv rotate prod --start secret,ca", "kv rotate prod")
     .run(async (output, path: string, flags: RotateFlags, command: Command) => {
-      const progress = await rotate(flags, {
-        directory: new ClusterDirectory(path),
-        command,
-        output,
-        shell,
-      });
+      const context = { directory: new ClusterDirectory(path), command, output, shell };
+      const progress = await rotate(flags, context);
       const { state, summary, next } = progress;
       const done = state === "done";
-      const without =
-        flags.without === undefined ? "" : ` --without ${shellWord(flags.without.join())}`;
-      const again = state === "waiting" ? [] : [`kv rotate ${shellWord(path)}${without}`];
+      const again = state === "waiting" ? [] : [repeatCommand(flags, context)];
       if (output.forPrograms) await output.json(progress);
       else await output.data(done ? `${summary}\n` : stepsText(summary, [...next, ...again]));
       return done ? EXIT.ok : EXIT.checkFailed;
