@@ -30,12 +30,12 @@ export interface ClusterConfig extends BucketNames, MirrorConfig {
   readonly buckets: ReadonlyMap<BucketName, Bucket>;
   /** The `partitionSegments` of the removed buckets that had it. Release 0.7.0 needs it to list their records. */
   readonly removedSegments?: ReadonlyMap<BucketName, number> | undefined;
-  /** undefined: a member may still roll back to release 0.1.0. */
+  /** undefined: the cluster has never been finalised. */
   readonly finalisation?: Finalisation | undefined;
   /**
    * The members whose majority decides the next configuration, each with the id of the data directory to which its vote
-   * is bound. A member that loses its directory has no vote until it is enrolled again. undefined: release 0.2.0 may
-   * still be running, so every member must store each change.
+   * is bound. A member that loses its directory has no vote until it is enrolled again. undefined: `majority-decides`
+   * is not finalised, so every member must store each change.
    */
   readonly voters?: ReadonlyMap<NodeId, string> | undefined;
   /**

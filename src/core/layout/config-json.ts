@@ -41,7 +41,7 @@ interface ClusterConfigJson {
   readonly finality?: unknown;
   /**
    * The members whose majority decides the next configuration. This field and the next two are absent until majority
-   * voting is enabled, because release 0.2.0 does not know them.
+   * voting is enabled.
    */
   readonly voters?: unknown;
   /** The version that introduced `voters`, until every member has received it. */

@@ -6,9 +6,9 @@ import { notFinal } from "./finalisation.ts";
 import { Layout, type Transfer } from "./layout.ts";
 import { hasMember, isSameMember, type Member } from "./member.ts";
 
-// Membership changes in a cluster that does not yet decide its configuration by majority (it has no `voters`), because
-// release 0.2.0 may still be running. One member joins or leaves at a time. With voters, `plan.ts` handles these
-// changes instead. It shares the types, `MEMBERS_MAX`, `withLayout` and the errors of this file.
+// Membership changes in a cluster that does not yet decide its configuration by majority (it has no `voters`): it
+// is new, or has old data and is not finalised. One member joins or leaves at a time. With voters, `plan.ts`
+// handles these changes. It shares the types, `MEMBERS_MAX`, `withLayout` and the errors of this file.
 //
 // A change starts a rebalance, the layout's `transfer`, from the current members (`fullMembers`) to `transfer.to`. It
 // advances from the stage `planned` to `moving`, and then ends. `withLayout` without a transfer ends or cancels it.
@@ -54,7 +54,7 @@ export function changedMembers(config: ClusterConfig, change: MemberChange): Clu
 
 function withMember(config: ClusterConfig, member: Member): ClusterConfig {
   if ((member.weight ?? 1) !== 1) {
-    // Release 0.2.0 does not support weights, and would place keys on different members.
+    // The stored format has no weights until then.
     // The message reads "weights are available once the upgrade to <the release of that feature> … is final".
     throw notFinal("weights are available", "majority-decides");
   }

@@ -48,8 +48,8 @@ export function writeIdentity(write: Write): WriteIdentity {
 }
 
 /**
- * The hash of all that the client asked for, except the value. The TTL is rounded up to whole seconds, which is how
- * release 0.5.0 received it in a forwarded write. Otherwise a retry could get another hash than its first attempt.
+ * The hash of all that the client asked for, except the value. The TTL is rounded up to whole seconds, as in the
+ * hashes that replicas have stored. Otherwise a retry could get another hash than its first attempt.
  */
 function seedOf({ content, keepTtl, ttlSeconds, update }: Write): number {
   const isPlainPut =

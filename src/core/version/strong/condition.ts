@@ -10,10 +10,7 @@ export interface Condition {
   readonly ifMatch?: readonly string[] | undefined;
   /** The key's current version must have none of these ETags; with `*`, there must be no current version. */
   readonly ifNoneMatch?: readonly string[] | undefined;
-  /**
-   * Whether the write asks for an exclusive lease: a TTL that never ends early, as a lock needs (`lease.ts`). Release
-   * 0.6.0 neither sets nor reads it.
-   */
+  /** Whether the write asks for an exclusive lease: a TTL that never ends early, as a lock needs (`lease.ts`). */
   readonly lease?: boolean | undefined;
 }
 

@@ -31,10 +31,7 @@ import { isLabelled } from "./lease-label.ts";
 export const SHORT_LEASE_MS_MAX = 60_000;
 /** Covers the default limit on clock offsets, in both directions. */
 const CLOCK_MARGIN_MS = 1_000;
-/**
- * Starts the id of a requested lease. It is not a flag of its own, because 0.6.0 would read any other flag as "not
- * exclusive" during a rolling upgrade.
- */
+/** Starts the id of a requested lease. Stored records have it, so it cannot become a flag of its own. */
 const REQUESTED_ID_PREFIX = "ffffff";
 
 export type LeaseKind =

@@ -407,10 +407,9 @@ export class Copier extends Worker {
   /** The buckets to copy in this partition; undefined stands for all of them in one scan. */
   #bucketsToCopy(partition: number): readonly (BucketName | undefined)[] {
     const { clusterConfig, missingPartitions } = this.#modules;
-    const { buckets, layout, voters } = clusterConfig();
-    // A resync needs every bucket. And until majority voting is enabled (`voters`), a source may still run release
-    // 0.2.0, which cannot scan a single bucket.
-    if (!missingPartitions.areInbound || voters === undefined) return [undefined];
+    const { buckets, layout } = clusterConfig();
+    // A resync needs every bucket.
+    if (!missingPartitions.areInbound) return [undefined];
     const gained = [...buckets].flatMap(([name, bucket]) =>
       layout.gaining(partition, bucket).includes(this.#options.id) ? [name] : [],
     );

@@ -32,10 +32,7 @@ interface UsageReportsModules {
   readonly counter?: Pick<UsageCounter, "delayMs" | "latest"> | undefined;
 }
 
-/**
- * Collects the usage figures of all members. They are not part of the status reports, because release 0.5.0 passes those
- * on unfiltered, also to users who may not see every bucket.
- */
+/** Collects the usage figures of all members. */
 export class UsageReports {
   readonly #modules: UsageReportsModules;
   #inFlight: Promise<readonly UsageResponse[]> | undefined;
