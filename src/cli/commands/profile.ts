@@ -19,7 +19,7 @@ export function addProfileCommands(program: KvCommand, shell: Shell): void {
     .description(
       "Saves settings under a name, in $XDG_CONFIG_HOME/kv/profiles.json (~/.config if that is not " +
         "set). `--profile NAME` or KV_PROFILE=NAME uses them for one command, `kv profile use` by default. " +
-        "kv serve, dev, check, user, profile, version and completion ignore profiles.",
+        "kv serve, dev, check, profile, version and completion ignore profiles.",
     )
     .examples(
       "kv profile save staging -e http://n1:7080,http://n2:7080",
