@@ -8,6 +8,7 @@
 // Invariant: the directory enters a stage only when every node has completed the one before. Otherwise a node could
 // present a certificate that a peer does not trust yet, or drop the only secret that a peer has.
 import { createPublicKey, randomBytes, type X509Certificate } from "node:crypto";
+import process from "node:process";
 import type { LoadedCertificates, LoadedCredentials } from "../../core/access/credential-status.ts";
 import { assert } from "../../core/assert.ts";
 import { listed } from "../../health/names.ts";
@@ -20,7 +21,7 @@ import {
 import { factsOf } from "../../node/io/files/certificate-chain.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { requireCheckable } from "../member/ok-to-stop.ts";
-import { shellWord } from "../output/quoting.ts";
+import { shellWord, typedPath } from "../output/quoting.ts";
 import { explicitFlags } from "../settings/apply.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
 import { SETTINGS } from "../settings/table.ts";
@@ -97,7 +98,7 @@ export function repeatCommand({ without }: RotateFlags, { directory, command }: 
   const words = [directory.path];
   for (const name of ["cert", "key", "tokenFile"] as const) {
     const file = explicitFlags(command).get(name);
-    if (file !== undefined) words.push(SETTINGS[name].flag, String(file));
+    if (file !== undefined) words.push(SETTINGS[name].flag, typedPath(String(file), process.cwd()));
   }
   if (without !== undefined) words.push("--without", without.join());
   return `kv rotate ${words.map((word) => shellWord(word)).join(" ")}`;

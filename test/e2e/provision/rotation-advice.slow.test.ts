@@ -22,7 +22,7 @@ test.skipIf(!needs("openssl"))(
     for (const command of ["rotate prod", "cert show prod", "init prod --update"])
       expect(await sh(`kv ${command} --cert ada.pem --key ada.key`)).not.toContain("no effect");
 
-    await rotateUntil("--start ca", `${ROTATE}\n`);
+    expect(await sh(`${ROTATE} --start ca || [ $? = 9 ]`)).toContain(`${ROTATE}\n`);
     await rotateUntil("", `${ROTATE} --clients-ready`);
     await rotateUntil("--clients-ready", "ada.pem is from the old CA");
     await issue("ca-next");

@@ -265,6 +265,7 @@ describe("a later call", () => {
 
   test("deletes the copy of a token that was moved away", async () => {
     const token = read("operator.token").trim();
+    write("operator.token.fallback", token);
     rmSync(join(prod, "operator.token"));
     await run("cert renew DIR");
     expect(Object.values(contents()).join()).not.toContain(token);
