@@ -159,7 +159,8 @@ function sectionsOf(command, known) {
   ];
   return [
     `## ${title}`,
-    `\`${help.commandUsage(command)}\``,
+    // Without arguments, the usage line would only repeat the heading.
+    ...(command.registeredArguments.length > 0 ? [`\`${help.commandUsage(command)}\``] : []),
     command
       .description()
       .replaceAll("<", "&lt;")
@@ -211,7 +212,7 @@ function optionRow(help, option) {
   return [`\`${option.flags}\``, help.optionDescription(option)];
 }
 
-/** Omits the examples that repeat the usage line, or only add `-o json`, which the top of the page explains. */
+/** Omits the examples that repeat the heading, or only add `-o json`, which the top of the page explains. */
 function examplesOf({ shown }, title) {
   const lines = shown.filter(
     (line) => line !== title && !shown.some((other) => line === `${other} -o json`),
