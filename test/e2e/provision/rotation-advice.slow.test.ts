@@ -34,9 +34,11 @@ test.skipIf(!needs("openssl"))(
 test.skipIf(!needs("openssl"))(
   "a rotation without one of three members advises replacing it",
   async () => {
-    const { kills, rotateUntil } = await startNodes(3);
+    const { sh, kills, rotateUntil } = await startNodes(3);
     await kills[2]?.();
-    await rotateUntil("--start secret --without n3", "Install the bundles");
+    expect(await sh(`${ROTATE} --start secret --without n3 || [ $? = 9 ]`)).toContain(
+      "Install the bundles",
+    );
     await rotateUntil("--without n3", "replace-a-dead-node");
   },
 );
@@ -58,7 +60,7 @@ async function startNodes(count: number) {
   await issue("ca");
   const kills = nodes.map((_, at) => {
     const args = ["serve", `prod/n${at + 1}`, "--tls-clients", "verified"];
-    const child = spawn("kv", args, { cwd, env, stdio: "ignore" });
+    const child = spawn(`${PROJECT}/kv`, args, { cwd, env, stdio: "ignore" });
     const exit = once(child, "exit");
     const kill = async (): Promise<void> => {
       child.kill("SIGKILL");
