@@ -81,8 +81,13 @@ export async function run(argv: readonly string[], shell: Shell): Promise<number
     const reason: unknown = hasErrno(error, "ABORT_ERR") ? shell.signal.reason : error;
     const typed = [...argv, shell.env[SETTINGS.endpoints.variable] ?? ""];
     await outputOf().error(reason, typed.filter(isUrlWithCredentials));
-    // The systemd unit must tell a late address from a wrong option, which no restart fixes. Elsewhere both exit with 2.
-    if (shell.env["QUORATE_EX_TEMPFAIL"] === "1" && isAddressLate(reason)) return EX_TEMPFAIL;
+    // A supervisor must tell a late address from a wrong option, which no restart fixes. An address that is neither a
+    // bundle's nor the unit's is more likely mistyped.
+    const servesBundle = program.commands.some(
+      (one) => one.name() === "serve" && one.args.length > 0,
+    );
+    const isInstalled = servesBundle || shell.env["QUORATE_EX_TEMPFAIL"] === "1";
+    if (isInstalled && isAddressLate(reason)) return EX_TEMPFAIL;
     return exitCodeOf(reason);
   }
 }
