@@ -77,7 +77,13 @@ export const COMMANDS: readonly BenchCommand[] = [
   {
     name: "surge",
     summary: "successful against offered load, up to ten times the capacity, compared with etcd",
-    options: ["--stores lww,strong,etcd", "--factors 0.5,1,2,4,10", "--seconds 12", "--cores 0.15", "--write"],
+    options: [
+      "--stores lww,strong,etcd",
+      "--factors 0.5,1,2,4,10",
+      "--seconds 12",
+      "--cores 0.15",
+      "--write",
+    ],
   },
   {
     name: "tail",

@@ -15,8 +15,10 @@ export function chartOf(curves: readonly Curve[], caption: string): string {
   const all = curves.flatMap(({ points }) => points);
   const xTicks = ticksUpTo(Math.max(...all.map(({ offered }) => offered)));
   const yTicks = ticksUpTo(Math.max(...all.map(({ successful }) => successful)));
-  const x = (rate: number): number => Math.round(left + ((right - left) * rate) / Math.max(...xTicks));
-  const y = (rate: number): number => Math.round(bottom - ((bottom - top) * rate) / Math.max(...yTicks));
+  const x = (rate: number): number =>
+    Math.round(left + ((right - left) * rate) / Math.max(...xTicks));
+  const y = (rate: number): number =>
+    Math.round(bottom - ((bottom - top) * rate) / Math.max(...yTicks));
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" role="img" viewBox="0 0 ${WIDTH} ${HEIGHT}" width="${WIDTH}" height="${HEIGHT}" font-family="Helvetica, Arial, sans-serif" font-size="13" fill="#1f2328">`,
     `<title>${TITLE}</title><rect width="${WIDTH}" height="${HEIGHT}" rx="6" fill="#fff"/>`,
@@ -26,11 +28,14 @@ export function chartOf(curves: readonly Curve[], caption: string): string {
         `<path d="M${left} ${y(tick)}H${right}" stroke="#e3e7eb"/><text x="${left - 8}" y="${y(tick) + 4}" text-anchor="end">${tickText(tick)}</text>`,
     ),
     ...xTicks.map(
-      (tick) => `<text x="${x(tick)}" y="${bottom + 20}" text-anchor="middle">${tickText(tick)}</text>`,
+      (tick) =>
+        `<text x="${x(tick)}" y="${bottom + 20}" text-anchor="middle">${tickText(tick)}</text>`,
     ),
     ...curves.flatMap(({ colour, name, points }, nth) => [
       `<polyline fill="none" stroke="${colour}" stroke-width="2" points="${points.map((it) => `${x(it.offered)},${y(it.successful)}`).join(" ")}"/>`,
-      ...points.map((it) => `<circle cx="${x(it.offered)}" cy="${y(it.successful)}" r="3" fill="${colour}"/>`),
+      ...points.map(
+        (it) => `<circle cx="${x(it.offered)}" cy="${y(it.successful)}" r="3" fill="${colour}"/>`,
+      ),
       `<text x="${right - 70 * nth}" y="28" text-anchor="end" font-weight="bold" fill="${colour}">${name}</text>`,
     ]),
     `<text x="${WIDTH / 2}" y="${HEIGHT - 14}" text-anchor="middle" font-size="12" fill="#59636e">${caption}</text>`,

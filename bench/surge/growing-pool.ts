@@ -9,7 +9,10 @@ const TIMEOUT_MS = 3_000;
  * Sends PUTs as stock HTTP libraries do: a request that finds no free connection opens one, and closes it if no
  * response comes in time. Nothing is retried. It uses raw sockets, so that it can offer ten times a cluster's capacity.
  */
-export function openGrowingPool({ otherUrls = [], put, url }: HttpTarget, keyBytes: number): Session {
+export function openGrowingPool(
+  { otherUrls = [], put, url }: HttpTarget,
+  keyBytes: number,
+): Session {
   const servers = [url, ...otherUrls].map((one) => {
     const { host, hostname, port } = new URL(one);
     const free: Socket[] = [];

@@ -35,7 +35,7 @@ const SECONDS = { warmUp: 20, capacity: 5, calm: 5 };
 interface Store {
   readonly target: HttpTarget;
   readonly pids: readonly number[];
-  /** What has become of the cluster so far. */
+  /** What has become of the cluster since the previous call. */
   readonly health: () => Promise<string>;
 }
 
@@ -63,7 +63,18 @@ async function main(): Promise<void> {
   });
   const factors = values.factors.split(",").map((one) => positive("factors", one));
   const [seconds, cores] = [positive("seconds", values.seconds), positive("cores", values.cores)];
-  const rows = [["store", "load", "offered/s", "successful/s", "failures", "recovery", "peak memory", "so far"]];
+  const rows = [
+    [
+      "store",
+      "load",
+      "offered/s",
+      "successful/s",
+      "failures",
+      "recovery",
+      "peak memory",
+      "cluster",
+    ],
+  ];
   const curves: Curve[] = [];
   for (const name of values.stores.split(",")) {
     const colour = COLOURS.get(name);
@@ -74,6 +85,7 @@ async function main(): Promise<void> {
     for (const pid of pids) quotas.add(pid);
     quotas.set(cores);
     const { perSecond } = await saturate(session, { ...CLOSED_LOOP, seconds: SECONDS.capacity });
+    await health();
     const points: Surge[] = [];
     for (const factor of factors) {
       const point = await surge(session, { capacity: perSecond, factor, seconds });
@@ -106,10 +118,14 @@ async function startQuorate(bucket: string): Promise<Store> {
   const holder = new KvClient({ endpoints: nodes.urls });
   lineup.beforeStop(() => holder.close());
   const lock = await holder.lock("held", { bucket: "strong" });
+  let counted = 0;
   const health = async (): Promise<string> => {
-    const pages = await Promise.all(nodes.urls.map(async (one) => (await fetch(`${one}/metrics`)).text()));
+    const pages = await Promise.all(
+      nodes.urls.map(async (one) => (await fetch(`${one}/metrics`)).text()),
+    );
     const counts = [...pages.join("").matchAll(/^kv_peer_suspicions_total\S* (\d+)/gm)];
-    const suspicions = counts.reduce((sum, [, count]) => sum + Number(count), 0);
+    const suspicions = counts.reduce((sum, [, count]) => sum + Number(count), -counted);
+    counted += suspicions;
     return `${suspicions} suspicions, lock ${lock.signal.aborted ? "lost" : "kept"}`;
   };
   const target = quorateTarget(url, { quorum: "quorum", valueBytes: VALUE_BYTES }, bucket);
@@ -126,8 +142,12 @@ async function surge(
   const failures = new Map<string, number>();
   let [successes, lastFailure] = [0, seconds];
   const call = async (at: number): Promise<void> => {
-    const failure = await session.send("put", keyName(KEYS, Math.floor(Math.random() * KEYS.count)));
-    if (failure === undefined) return void (successes += Number(now() >= seconds / 2 && now() < seconds));
+    const failure = await session.send(
+      "put",
+      keyName(KEYS, Math.floor(Math.random() * KEYS.count)),
+    );
+    if (failure === undefined)
+      return void (successes += Number(now() >= seconds / 2 && now() < seconds));
     failures.set(failure, (failures.get(failure) ?? 0) + 1);
     lastFailure = Math.max(lastFailure, at);
   };
@@ -139,17 +159,25 @@ async function surge(
   }
   await Promise.all(calls);
   const successful = successes / (seconds / 2);
-  return { offered: capacity * factor, successful, failures, recoverySeconds: lastFailure - seconds };
+  return {
+    offered: capacity * factor,
+    successful,
+    failures,
+    recoverySeconds: lastFailure - seconds,
+  };
 }
 
 function cellsOf({ failures, offered, recoverySeconds, successful }: Surge): readonly string[] {
   const failed = [...failures].map(([kind, count]) => `${kind}: ${count}`).join(", ") || "none";
-  const recovery = recoverySeconds > SECONDS.calm - 0.5 ? "not seen" : `${recoverySeconds.toFixed(1)} s`;
+  const recovery =
+    recoverySeconds > SECONDS.calm - 0.5 ? "not seen" : `${recoverySeconds.toFixed(1)} s`;
   return [numberText(offered), numberText(successful), failed, recovery];
 }
 
 function peakMemoryText(pids: readonly number[]): string {
-  const kibs = pids.map((pid) => Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]));
+  const kibs = pids.map((pid) =>
+    Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]),
+  );
   return `${Math.round(Math.max(...kibs) / 1_024)} MiB`;
 }
 

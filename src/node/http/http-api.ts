@@ -140,7 +140,11 @@ export class HttpApi {
   private constructor(options: HttpApiOptions, modules: HttpApiModules) {
     this.#options = options;
     const { requestTimeoutMaxMs } = options;
-    this.#shedder = new LoadShedder(options, { ...modules, connections: () => this.#connections.size, utilisation: watchUtilisation() });
+    this.#shedder = new LoadShedder(options, {
+      ...modules,
+      connections: () => this.#connections.size,
+      utilisation: watchUtilisation(),
+    });
     this.#modules = {
       ...modules,
       shedder: this.#shedder,
@@ -560,7 +564,8 @@ export class HttpApi {
       return true;
     }
     // A member keeps a connection only while no worker is available, or they come faster than it can hand them over.
-    const isForWorker = this.#modules.workers?.isAvailable === true && !this.#shedder.needsConnections;
+    const isForWorker =
+      this.#modules.workers?.isAvailable === true && !this.#shedder.needsConnections;
     return this.#isNodeDraining() || isForWorker;
   };
 

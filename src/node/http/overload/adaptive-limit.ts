@@ -21,8 +21,8 @@ export interface Usage {
   /** The most keys that were running at once. */
   readonly peak: number;
   readonly hasQueued: boolean;
-  /** The process has had little to do. */
-  readonly isIdle: boolean;
+  /** The share of the time in which the event loop was busy. */
+  readonly utilisation: number;
 }
 
 /**
@@ -30,6 +30,10 @@ export interface Usage {
  * some. So the node keeps up if this share of its requests is fast.
  */
 const FAST_SHARE_MIN = 0.1;
+const DISTANCE_FACTOR_MAX = 4;
+const IDLE_UTILISATION = 0.15;
+/** A process with time to spare tolerates more delay, which may only mean that a near replica has failed. */
+const SPARE = { utilisationMax: 0.5, extraDelayMs: 200 };
 
 /**
  * How many keys of one kind of request may run at once. As in TCP Vegas, the limit follows the latency above that of an
@@ -40,6 +44,7 @@ export class AdaptiveLimit {
   #keys: number;
   /** The latency when the fewest keys were last running. */
   #baselineMs = 0;
+  #toleratedMs: number;
   #latencyMs = 0;
   /** Requests that started earlier say nothing about the current limit. */
   #loweredAt: Instant = -Infinity;
@@ -49,6 +54,7 @@ export class AdaptiveLimit {
   constructor(options: LimitOptions) {
     this.#options = options;
     this.#keys = options.initial;
+    this.#toleratedMs = options.targetDelayMs;
   }
 
   get keys(): number {
@@ -56,7 +62,7 @@ export class AdaptiveLimit {
   }
 
   get targetMs(): number {
-    return this.#baselineMs + this.#options.targetDelayMs;
+    return this.#baselineMs + this.#toleratedMs;
   }
 
   observe({ isServed, keys, startedAt, timeoutMs }: FinishedRequest, now: Instant): void {
@@ -72,8 +78,11 @@ export class AdaptiveLimit {
     if (isFast) sample.fast += keys;
   }
 
-  update({ hasQueued, isIdle, peak }: Usage, now: Instant): void {
-    const { initial, min } = this.#options;
+  update({ hasQueued, peak, utilisation }: Usage, now: Instant): void {
+    const { initial, min, targetDelayMs } = this.#options;
+    const isIdle = utilisation < IDLE_UTILISATION;
+    this.#toleratedMs =
+      targetDelayMs + (utilisation < SPARE.utilisationMax ? SPARE.extraDelayMs : 0);
     const { failedLate, fast, fastestMs, served, totalMs } = this.#sample;
     this.#sample = emptySample();
     if (served > 0) {
@@ -87,11 +96,13 @@ export class AdaptiveLimit {
       this.#keys = Math.max(min, Math.floor(this.#keys * factor));
       this.#loweredAt = now;
     } else if (!hasQueued) {
-      // An unused limit is not known to be safe.
-      this.#keys = Math.max(peak === 0 ? initial : min, Math.min(this.#keys, initial + 2 * peak));
+      // An unused limit is not known to be safe. Distant replicas need a higher one for the same throughput.
+      const resting =
+        initial * Math.min(DISTANCE_FACTOR_MAX, 1 + Math.floor(this.#baselineMs / targetDelayMs));
+      this.#keys = Math.max(peak < min ? resting : min, Math.min(this.#keys, resting + 2 * peak));
       this.#progressAt = undefined;
     } else if (fast > 0) {
-      const headroom = Math.max(0.1, 1 - this.#latencyMs / this.targetMs);
+      const headroom = Math.max(0.1, (this.targetMs - this.#latencyMs) / this.#toleratedMs);
       this.#keys += Math.ceil(Math.min(fast, this.#keys) * headroom);
     } else if (now - (this.#progressAt ??= now) >= 2 * this.#latencyMs) {
       // The running requests are blocked, and those behind them may not be.

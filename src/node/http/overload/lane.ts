@@ -73,9 +73,9 @@ export class Lane {
       if (!this.#waiters.delete(waiter)) return;
       if (hasEntered) this.#addRunning(keys);
       else {
- this.#held.add(user, -keys);
- cancel();
-}
+        this.#held.add(user, -keys);
+        cancel();
+      }
       onEnd(hasEntered);
     };
     const waiter = { since, evict: () => end(false) };
@@ -100,10 +100,18 @@ export class Lane {
     this.#window.leave(keys, user);
   }
 
-  update({ elapsedMs, isIdle, now }: { elapsedMs: number; isIdle: boolean; now: Instant }): void {
+  update({
+    elapsedMs,
+    now,
+    utilisation,
+  }: {
+    elapsedMs: number;
+    now: Instant;
+    utilisation: number;
+  }): void {
     const weight = Math.min(1, elapsedMs / THROUGHPUT_MS);
     this.#keysPerMs += weight * (this.#released / elapsedMs - this.#keysPerMs);
-    this.limit.update({ hasQueued: this.#hasQueued, isIdle, peak: this.#peak }, now);
+    this.limit.update({ hasQueued: this.#hasQueued, peak: this.#peak, utilisation }, now);
     this.#peak = this.#running;
     this.#released = 0;
     this.#hasQueued = this.queued > 0;

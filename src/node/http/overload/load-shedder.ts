@@ -25,8 +25,6 @@ const LANES = {
 export type RequestKind = keyof typeof LANES;
 
 const UPDATE_MS = 100;
-/** Below this utilisation of its event loop, a process is idle. */
-const IDLE_UTILISATION = 0.15;
 /** A connection is read again only after its response, so this also limits how many requests the next turn parses. */
 const REFUSALS_PER_TURN = 64;
 /** A request leaves the queue in time to have this many target latencies left, or else half of its timeout. */
@@ -97,12 +95,13 @@ export class LoadShedder {
     this.#options = options;
     this.#modules = modules;
     // Creates the series, so that the first overload shows as an increase.
-    for (const kind of [...Object.keys(LANES), "handshake"]) modules.telemetry.metrics.shedRequests.with(kind).add(0);
+    for (const kind of [...Object.keys(LANES), "handshake"])
+      modules.telemetry.metrics.shedRequests.with(kind).add(0);
   }
 
   /** @throws what `work.start` throws, or KvError `overloaded` */
   run<T>(requester: Requester, work: Work<T>): Promise<T> {
-    if (this.isRefusing(work.kind, requester.user)) return this.#reject(work, OVERLOADED);
+    if (this.isRefusing(work.kind, requester)) return this.#reject(work, OVERLOADED);
     const now = this.#modules.clock.now();
     const lane = this.#laneOf(work.kind);
     const claim = { keys: Math.max(1, work.keys), user: requester.user };
@@ -115,26 +114,30 @@ export class LoadShedder {
   }
 
   /** Whether {@link run} would refuse such a request. A route that asks first can skip parsing it, and {@link refuse}. */
-  isRefusing(kind: RequestKind, user: Tenant): boolean {
+  isRefusing(kind: RequestKind, { reusesConnection, user }: Requester): boolean {
     const { isOverloaded, waitMs } = this.#detector;
     if (!isOverloaded) return false;
-    // A refusal frees a connection, which costs both sides far less than opening another.
-    const keysMax = this.#connections.areScarce
-      ? Math.max(LANES[kind].min, this.#modules.connections() / 3)
-      : Infinity;
-    return this.#laneOf(kind).isFullFor(user, { keysMax, waitMs });
+    const lane = this.#laneOf(kind);
+    if (!this.#connections.areScarce) return lane.isFullFor(user, { keysMax: Infinity, waitMs });
+    // A refusal frees a connection, which costs both sides far less than opening another. A request on a new one has
+    // already waited in the kernel, and its caller may be gone.
+    const keysMax = reusesConnection ? this.#modules.connections() / 3 : lane.limit.keys / 2;
+    return lane.isFullFor(user, { keysMax: Math.max(LANES[kind].min, keysMax), waitMs });
   }
 
   /** Counts a refusal, and calls `respond` when it is its turn. */
   refuse(kind: RequestKind, respond: (error: KvError) => void): void {
     this.#modules.telemetry.metrics.shedRequests.with(kind).add();
+    this.#detector.refused();
     this.#refusals.push(respond);
     this.#endTurnSoon();
   }
 
   /** Whether a client that has to reconnect now would add to an overload. */
   get needsConnections(): boolean {
-    return this.#detector.isOverloaded || (this.#timer !== undefined && this.#connections.areScarce);
+    return (
+      this.#detector.isOverloaded || (this.#timer !== undefined && this.#connections.areScarce)
+    );
   }
 
   /** Called for each new connection. */
@@ -148,7 +151,7 @@ export class LoadShedder {
     const now = clock.now();
     const refuse = (): void => {
       telemetry.metrics.shedRequests.with("handshake").add();
-      this.#detector.refused(clock.now());
+      this.#detector.refused();
       close();
     };
     this.#connections.queue({ begin, close: refuse }, now);
@@ -231,7 +234,6 @@ export class LoadShedder {
     this.#isTurnEnding = false;
     for (const one of finished.slice(this.#observedCount)) one.lane.limit.observe(one, now);
     this.#observedCount = finished.length;
-    if (this.#refusals.length > 0) this.#detector.refused(now);
     for (const respond of this.#refusals.splice(0, REFUSALS_PER_TURN)) respond(OVERLOADED);
     if (this.#connections.takeNextTurn(now)) return this.#endTurnSoon();
     this.#finished = [];
@@ -252,17 +254,17 @@ export class LoadShedder {
   }
 
   #update(): void {
-    const { clock, telemetry, utilisation } = this.#modules;
+    const { clock, telemetry } = this.#modules;
     const { requestTimeoutMaxMs } = this.#options;
     const now = clock.now();
     const lanes = [...this.#lanes.values()];
     const isOverloaded = this.#detectOverload(lanes, now);
     const elapsedMs = Math.max(UPDATE_MS, now - this.#updatedAt);
-    const isIdle = utilisation() < IDLE_UTILISATION;
+    const utilisation = this.#modules.utilisation();
     for (const lane of lanes) {
       const overdueMs = this.#detector.waitMs + 2 * lane.limit.targetMs;
       lane.evictQueuedBefore(now - (isOverloaded ? overdueMs : requestTimeoutMaxMs));
-      lane.update({ elapsedMs, isIdle, now });
+      lane.update({ elapsedMs, now, utilisation });
     }
     this.#connections.update(now, requestTimeoutMaxMs);
     telemetry.metrics.queuedRequests.with().set(lanes.reduce((sum, one) => sum + one.queued, 0));

@@ -23,9 +23,11 @@ const FLOOD = { connectionsMin: 600, withinMs: 950, stepsMin: 5, stepMin: 8 };
 const CALM_MS = 2_000;
 /**
  * How long an overloaded node lets requests wait. This grows, because waiting callers that come back at once after a
- * refusal would otherwise keep the node overloaded after a surge.
+ * refusal would otherwise keep the node overloaded after a surge. It grows faster while few requests are refused, as at
+ * the end of a surge, when a longer queue may hold them all.
  */
-const WAIT_MS = { min: 100, max: 500, perSample: 2 };
+const WAIT_MS = { min: 100, max: 600, perSample: 2, perMildSample: 100 };
+const MILD_REFUSED_SHARE = 0.2;
 
 /** The state of the process at an update. */
 interface Reading {
@@ -85,8 +87,8 @@ export class OverloadDetector {
     this.#sample[exit] += 1;
   }
 
-  refused(now: Instant): void {
-    if (this.#isOverloaded) this.#confirmedAt = now;
+  refused(): void {
+    this.#sample.refused += 1;
   }
 
   update(reading: Reading): void {
@@ -99,16 +101,16 @@ export class OverloadDetector {
 
   /** @returns whether the node has been falling behind for too long */
   #endSample({ at: now, delayMs }: Reading): boolean {
-    const { abandoned, finished, growth, returned } = this.#sample;
+    const { abandoned, finished, growth, refused, returned } = this.#sample;
     const tolerated = finished * EXCESS_SHARE;
     const isGivenUp = abandoned > tolerated;
     this.#sample = emptySample();
     this.#sampledAt = now;
+    if (this.#isOverloaded && refused > 0) this.#confirmedAt = now;
     if (returned > tolerated) this.#returnedAt = now;
-    const mayWaitLonger = this.#isOverloaded && !isGivenUp;
-    this.#waitMs = mayWaitLonger
-      ? Math.min(WAIT_MS.max, this.#waitMs + WAIT_MS.perSample)
-      : WAIT_MS.min;
+    const isMild = refused < finished * MILD_REFUSED_SHARE;
+    const longerMs = this.#waitMs + (isMild ? WAIT_MS.perMildSample : WAIT_MS.perSample);
+    this.#waitMs = this.#isOverloaded && !isGivenUp ? Math.min(WAIT_MS.max, longerMs) : WAIT_MS.min;
     if (delayMs < STANDING_MS) {
       this.#record = this.#present;
       this.#samplesBehind = 0;
@@ -136,6 +138,6 @@ function isFlood(readings: readonly Reading[]): boolean {
   );
 }
 
-function emptySample(): Record<Exit | "growth" | "returned", number> {
-  return { growth: 0, returned: 0, finished: 0, abandoned: 0, other: 0 };
+function emptySample(): Record<Exit | "growth" | "refused" | "returned", number> {
+  return { growth: 0, refused: 0, returned: 0, finished: 0, abandoned: 0, other: 0 };
 }

@@ -92,7 +92,7 @@ export function handleKey(exchange: Exchange, modules: RouteModules): Promise<vo
   exchange.access.charge(1, allowance);
   modules.diagnostics.hotKeys.count(bucket, key, isWrite ? "writes" : "reads");
   const kind = isWrite ? kindOf(allowance, 0) : "read";
-  if (modules.shedder.isRefusing(kind, exchange.user) && mayRefuseUnparsed(exchange, target)) {
+  if (modules.shedder.isRefusing(kind, exchange) && mayRefuseUnparsed(exchange, target)) {
     countRefused(method === "DELETE" ? "delete" : isWrite ? "write" : "read", bucket, modules);
     return modules.shedder.refuse(kind, (error) => exchange.fail(error, modules.telemetry));
   }

@@ -1,0 +1,145 @@
+import { describe, expect, test } from "vitest";
+import { ModelNode, type Call } from "./model-node.ts";
+
+const resultsOf = (calls: readonly Call[]) => [...new Set(calls.map(({ result }) => result))];
+const slowestMs = (calls: readonly Call[]) =>
+  Math.max(...calls.map((one) => one.endedAt - one.sentAt));
+
+/** The calls that succeeded between these seconds of their load. */
+function succeeded(calls: readonly Call[], from: number, to: number): Call[] {
+  const began = calls[0]?.sentAt ?? 0;
+  return calls.filter(({ endedAt, result }) => {
+    const second = (endedAt - began) / 1_000;
+    return result === "ok" && second >= from && second < to;
+  });
+}
+
+describe("callers that do not wait for each other", () => {
+  test.each([
+    { factor: 1.5, patienceMs: 3_000 },
+    { factor: 10, patienceMs: 3_000 },
+    { factor: 3, patienceMs: Infinity },
+    { factor: 3, patienceMs: 700 },
+  ])(
+    "get the capacity of 200/s at $factor times as much, if they wait $patienceMs ms",
+    async ({ factor, patienceMs }) => {
+      const node = new ModelNode({ perSecond: 200 });
+      const calls = await node.run(node.openLoop(200 * factor, 10, { patienceMs }));
+      const served = succeeded(calls, 6, 10);
+      expect(served.length).toBeGreaterThan(0.9 * 200 * 4);
+      expect(slowestMs(served)).toBeLessThan(1_000);
+      const refused = calls.filter(({ result }) => result === "refused");
+      expect(refused.filter(({ startedAt }) => startedAt !== undefined)).toEqual([]);
+      expect(node.telemetry.count("shedRequests", "write")).toBe(refused.length);
+      expect(resultsOf(await node.run(node.openLoop(100, 3)))).toEqual(["ok"]);
+      expect(resultsOf(await node.run(node.closedLoop(400, 3)))).toEqual(["ok"]);
+    },
+  );
+
+  test("are refused within 700 ms if they open 2,000 connections a second", async () => {
+    const node = new ModelNode({ perSecond: 2_000 });
+    expect(resultsOf(await node.run(node.openLoop(4_000, 0.7)))).toContain("refused");
+  });
+
+  test("fail neither another user's writes, nor reads and renewals", async () => {
+    const node = new ModelNode({ perSecond: 200 });
+    const [noisy, ...others] = await node.run(
+      Promise.all([
+        node.openLoop(1_000, 8, { user: "noisy" }),
+        node.openLoop(10, 8, { user: "quiet" }),
+        node.openLoop(10, 8, { user: "noisy", kind: "read" }),
+        node.openLoop(10, 8, { user: "noisy", kind: "renewal" }),
+      ]),
+    );
+    expect(resultsOf(noisy)).toContain("refused");
+    expect(resultsOf(others.flat())).toEqual(["ok"]);
+    expect(slowestMs(others.flat())).toBeLessThan(1_000);
+  });
+
+  test("are not refused at half of the capacity after a stall of 700 ms", async () => {
+    const node = new ModelNode({ perSecond: 1_000 });
+    node.time.after(1_000, () => node.stall(700));
+    expect(resultsOf(await node.run(node.openLoop(500, 4)))).toEqual(["ok"]);
+  });
+});
+
+describe("slow is not refused", () => {
+  test.each([400, 2_000])(
+    "%i waiting callers queue for seconds, but what starts ends promptly",
+    async (callers) => {
+      const node = new ModelNode({ perSecond: 200 });
+      const calls = await node.run(node.closedLoop(callers, 12));
+      expect(resultsOf(calls)).toEqual(["ok"]);
+      const runMs = succeeded(calls, 4, 12).map(
+        ({ endedAt, startedAt = 0 }) => endedAt - startedAt,
+      );
+      expect(Math.max(...runMs)).toBeLessThan(400);
+    },
+  );
+
+  test("a burst of 10,000 calls whose connections open over 3 s", async () => {
+    const node = new ModelNode({ perSecond: 1_000 });
+    expect(resultsOf(await node.run(node.openLoop(3_333, 3, { neverReuses: true })))).toEqual([
+      "ok",
+    ]);
+  });
+
+  test("waiting callers that ignore Retry-After do not keep a node overloaded after a surge", async () => {
+    const node = new ModelNode({ perSecond: 200 });
+    const [calls] = await node.run(Promise.all([node.closedLoop(90, 30), node.openLoop(600, 3)]));
+    expect(resultsOf(calls)).toContain("refused");
+    expect(resultsOf(calls.slice(-500))).toEqual(["ok"]);
+  });
+
+  test("replicas that take 400 ms to reach do not limit the throughput", async () => {
+    const node = new ModelNode({ perSecond: 5_000, latencyMs: 400 });
+    await node.run(node.openLoop(10, 1));
+    const calls = await node.run(node.openLoop(1_000, 6));
+    expect(resultsOf(calls)).toEqual(["ok"]);
+    expect(slowestMs(succeeded(calls, 4, 6))).toBeLessThan(550);
+  });
+
+  test("500 writes that wait for a lock do not keep another write waiting with them", async () => {
+    const node = new ModelNode({ perSecond: 1_000 });
+    for (let nth = 0; nth < 500; nth++) void node.call({ blockedMs: 5_000 });
+    expect(slowestMs([await node.run(node.call())])).toBeLessThan(300);
+  });
+});
+
+test("a client's timeout includes its wait, and a request does not start without time to finish", async () => {
+  const node = new ModelNode({ perSecond: 500 });
+  const calls = await node.run(
+    Promise.all(Array.from({ length: 1_000 }, () => node.call({ timeoutMs: 1_000 }))),
+  );
+  expect(resultsOf(calls)).toEqual(["ok", "refused"]);
+  expect(slowestMs(calls)).toBeLessThan(1_000);
+  for (const { leftMs = 0, sentAt, startedAt = 0 } of succeeded(calls, 0, 1))
+    expect(startedAt + leftMs).toBeCloseTo(sentAt + 1_000);
+});
+
+test("all TLS handshakes begin, except in overload", async () => {
+  const node = new ModelNode({ perSecond: 200 });
+  const connect = async (): Promise<number> => {
+    const ends = Array.from(
+      { length: 200 },
+      () =>
+        new Promise<boolean>((resolve) =>
+          node.shedder.queueHandshake({ begin: () => resolve(true), close: () => resolve(false) }),
+        ),
+    );
+    return (await node.run(Promise.all(ends))).filter(Boolean).length;
+  };
+  expect(await connect()).toBe(200);
+  await node.run(node.openLoop(1_000, 3));
+  const begun = await connect();
+  expect(begun).toBeGreaterThan(0);
+  expect(begun).toBeLessThan(100);
+  expect(node.telemetry.count("shedRequests", "handshake")).toBe(200 - begun);
+});
+
+test("an idle node keeps no timer", async () => {
+  const node = new ModelNode({ perSecond: 200 });
+  await node.run(node.openLoop(1_000, 3));
+  await node.time.advance(3_000);
+  expect(await node.time.step()).toBe(false);
+});
