@@ -1,0 +1,51 @@
+// That the routes pass the load shedder. Its rules are tested on virtual time, in test/unit/node/overload.
+import { expect, onTestFinished, test, vi } from "vitest";
+import { LoadShedder } from "../../../../src/node/http/overload/load-shedder.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { problemOf, startApi } from "./api.ts";
+
+const KEY = "/v1/kv/default/k";
+const put = { op: "put", bucket: "default", key: "k", value: "v" };
+const post = (body: object): RequestInit => ({ method: "POST", body: JSON.stringify(body) });
+
+/** Its operations are not stubbed, so a request that reaches one gets 500. */
+async function overloadedNode() {
+  const spy = vi.spyOn(LoadShedder.prototype, "isRefusing").mockReturnValue(true);
+  onTestFinished(() => spy.mockRestore());
+  const telemetry = new RecordingTelemetry();
+  const { port } = (await startApi({ telemetry })).address;
+  const send = (path: string, init?: RequestInit) => fetch(`http://127.0.0.1:${port}${path}`, init);
+  return { send, telemetry };
+}
+
+test.each<[kind: string, op: string, path: string, init: RequestInit]>([
+  ["read", "read", KEY, {}],
+  ["write", "write", KEY, { method: "PUT", body: "v" }],
+  ["write", "delete", KEY, { method: "DELETE" }],
+  ["write", "write", `${KEY}?increment=1`, { method: "POST" }],
+  ["large-write", "write", KEY, { method: "PUT", body: "v".repeat(200_000) }],
+  ["list", "list", "/v1/kv/default/", {}],
+  ["batch", "write", "/v1/batch", post({ operations: [put] })],
+  ["transaction", "transaction", "/v1/transaction", post({ operations: [put] })],
+  ["read-batch", "read", "/v1/transaction/read", post({ keys: [{ bucket: "default", key: "k" }] })],
+])("a refused %s (%s) gets 429 and keeps its connection", async (kind, op, path, init) => {
+  const { send, telemetry } = await overloadedNode();
+  const response = await send(path, init);
+  expect(await problemOf(response)).toMatchObject({ status: 429, code: "overloaded", outcome: "not-applied" });
+  expect(Object.fromEntries(response.headers)).toMatchObject({ "retry-after": "1", connection: "keep-alive" });
+  expect(telemetry.count("shedRequests", kind)).toBe(1);
+  expect(telemetry.count("requests", op, "unknown", "overloaded")).toBe(1);
+});
+
+test.each<[path: string, init: RequestInit]>([
+  [KEY, { method: "PUT", body: "v", headers: { "kv-write-id": "write-one", "kv-attempt": "2" } }],
+  ["/v1/batch", post({ operations: [{ ...put, writeId: "write-one", attempt: 2 }] })],
+])("the outcome of a refused retry of %s is unknown", async (path, init) => {
+  const { send } = await overloadedNode();
+  expect(await problemOf(await send(path, init))).toMatchObject({ status: 429, outcome: "unknown" });
+});
+
+test.each(["/livez", "/readyz", "/metrics", "/v1/cluster"])("%s is served in overload", async (path) => {
+  const { send } = await overloadedNode();
+  expect((await send(path)).status).toBe(200);
+});
