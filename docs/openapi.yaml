@@ -4551,6 +4551,14 @@ components:
         damaged:
           description: Part of this node's database is corrupt, so the affected partitions cannot be copied from it.
           type: boolean
+        load:
+          description: This node's recent load shedding and shortages. Absent if it has neither.
+          type: object
+          required: [refusedPerSecond, saturated]
+          additionalProperties: false
+          properties:
+            refusedPerSecond: { type: integer }
+            saturated: { type: array, items: { type: string, enum: [cpu, worker-cpu, disk] } }
         failingWorkers:
           description: How many of this node's workers are in a crash loop. Absent if none is.
           type: integer

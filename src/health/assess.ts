@@ -8,6 +8,7 @@ import { about, type EndpointReport, type Health, type Problem } from "./report.
 import { memberProblems, peerViewsOf } from "./member-problems.ts";
 import { mirrorFindings, mirrorsOf, unmirroredNotes } from "./convergence/mirrors.ts";
 import { diskProblems, fullParticipants } from "./limits/disks.ts";
+import { overloadProblems } from "./limits/overload.ts";
 import { quotaNotes, restrictionsOf } from "./limits/restrictions.ts";
 import {
   blockedCopyProblems,
@@ -63,6 +64,7 @@ export function assessHealth(
   const unreached = new Set(peerViewsOf(statuses, "unreachable").map(([{ to }]) => to));
   const mirrorViews = mirrorsOf(all);
   const mirrors = mirrorFindings(mirrorViews);
+  const overload = overloadProblems(all);
   const problems = [
     ...(isStarting ? [] : effectProblems(effects, absent, newest?.access)),
     ...[...reports, ...others.flatMap(notReadyReport)]
@@ -74,20 +76,19 @@ export function assessHealth(
     ),
     ...accessProblems(all),
     ...memberProblems(all),
+    ...overload,
     ...suspected.problems,
     ...clockProblems(all),
     ...localProblems(all, newest),
     // The others were queried later, so a newer configuration there is no disagreement.
     ...disagreements(all.filter((one) => one.documentVersion <= (newest?.documentVersion ?? 0))),
-    ...disagreement(
-      all.filter((status) => USERS.of(status) !== "" && status.access?.source === undefined),
-      USERS,
-    ),
+    ...disagreement(all.filter(hasUsersFile), USERS),
     ...mirrors.problems,
   ];
   const transfer = progressText(all) ?? null;
   const found = {
     problems,
+    ...(overload.length > 0 && { overloaded: true as const }),
     notes: [
       ...suspected.notes,
       ...dnsNotes(all),
@@ -241,6 +242,10 @@ const USERS: Shared = {
   advice:
     "Copy the --users file to every node. A node reloads it within seconds, or logs why it cannot.",
 };
+
+function hasUsersFile(status: ClusterStatus): boolean {
+  return USERS.of(status) !== "" && status.access?.source === undefined;
+}
 
 function disagreements(statuses: readonly ClusterStatus[]): Problem[] {
   // Different epoch numbers are not a conflict: they come from before and after a change, which the configuration versions show.

@@ -33,6 +33,8 @@ export interface Health {
   readonly verdict: "healthy" | "unhealthy" | "unreachable";
   readonly summary: string;
   readonly problems: readonly Problem[];
+  /** Set if one of the problems is that nodes shed load. */
+  readonly overloaded?: true;
   /** Findings that do not affect clients and do not fail the check. */
   readonly notes: readonly string[];
   /** The progress of a rebalance, which is not a problem; null if none is in progress. */

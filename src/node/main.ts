@@ -49,6 +49,8 @@ import { systemRng } from "./io/system-rng.ts";
 import { systemTelemetry, type SystemTelemetry } from "./io/telemetry.ts";
 import { openTracer } from "./io/tracing/open-tracer.ts";
 import type { OtelTracer } from "./io/tracing/otel-tracer.ts";
+import { watchCpuDemand } from "./io/traffic/cpu-demand.ts";
+import { LoadMonitor } from "./io/traffic/load-monitor.ts";
 import { TrafficLog } from "./io/traffic/traffic-log.ts";
 import { showMirrorMetrics } from "./io/mirror-metrics.ts";
 import { showUsageMetrics } from "./io/usage-metrics.ts";
@@ -157,9 +159,11 @@ export async function startNode(
   updateGaugesOnScrape({ node, storage }, telemetry);
   let draining = false;
   const credentials = watchCredentials(config, { ...resources, clock: systemClock });
+  const load = loadMonitorOf(resources);
   const view = liveView(config, {
     access: () => accessOf(config, resources, clusterUsers),
     credentials: credentials.status,
+    load: () => load.latest,
     failingWorkers: () => workers?.failing ?? 0,
     isDamaged: () => storage?.isDamaged === true,
     isDraining: () => draining,
@@ -179,9 +183,8 @@ export async function startNode(
   // From now on, peers can request this node's status report.
   node.reports.open(() => ownReport(view, traffic.recent, processOf(config, node, resources)));
   for (const watched of [certificates, credentials, users, mirrorLink]) watched?.watch();
-  traffic.start();
   const seeder = initialUsers && createSeeder(initialUsers, node, view, telemetry.log);
-  seeder?.start();
+  for (const job of [traffic, load, seeder]) job?.start();
   if (storage !== undefined) priority.start();
   telemetry.log.info({ listen: api.address, usersFile: config.users }, "node is ready");
   const stop = async (): Promise<void> => {
@@ -191,14 +194,18 @@ export async function startNode(
     telemetry.log.info({}, "node is draining");
     await drainRequests(config, { api, node }, telemetry);
     for (const watched of [certificates, credentials, users, mirrorLink]) watched?.close();
-    traffic.stop();
-    priority.stop();
+    for (const job of [traffic, load, priority]) job.stop();
     await node.close();
     await storage?.close();
     await telemetry.tracer?.close();
     telemetry.log.info({}, "node has stopped");
   };
   return runningNode(api, stop, ended);
+}
+
+function loadMonitorOf({ telemetry, workers }: ProcessResources): LoadMonitor {
+  const demands = { cpuDemand: watchCpuDemand(), workerCpuDemand: () => workers?.cpuDemand ?? 0 };
+  return new LoadMonitor({ clock: systemClock, telemetry, ...demands });
 }
 
 function updateGaugesOnScrape(

@@ -49,6 +49,12 @@ export const METRICS = {
     help: "Client requests and TLS handshakes refused because the node was overloaded",
     labels: ["kind"],
   },
+  saturated: {
+    kind: "gauge",
+    name: "kv_saturated",
+    help: "1 if the node was recently short of the resource: cpu, worker-cpu or disk",
+    labels: ["resource"],
+  },
   problems: {
     kind: "counter",
     name: "kv_problems_total",

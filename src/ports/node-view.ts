@@ -156,6 +156,7 @@ export interface NodeView {
   readonly resync: ResyncView | undefined;
   /** Part of the node's database cannot be read, so other replicas cannot copy those partitions from it. */
   readonly isDamaged: boolean;
+  readonly load?: LoadView | undefined;
   /** How many of the node's workers are in a crash loop. */
   readonly failingWorkers?: number | undefined;
   /** How many corrupt records await repair. */
@@ -242,4 +243,10 @@ export interface UndefinedBucket {
   readonly mode: string;
   /** 0 if the bucket has no partition keys. */
   readonly partitionSegments: number;
+}
+
+/** The load shedding of the last seconds, and the resources that the node was short of. */
+export interface LoadView {
+  readonly refusedPerSecond: number;
+  readonly saturated: readonly string[];
 }

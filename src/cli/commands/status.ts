@@ -93,7 +93,7 @@ function newestEndpointOf(reports: readonly EndpointReport[]): string | undefine
 async function printTable(
   output: Output,
   reports: readonly EndpointReport[],
-  { verdict, summary, problems, notes, transfer, restrictions }: Health,
+  { verdict, summary, problems, notes, transfer, restrictions, overloaded }: Health,
   {
     usage,
     replicas,
@@ -130,7 +130,7 @@ async function printTable(
   }
   await printProblems(output, problems);
   for (const note of notes) await output.data(`\n${output.plain(note)}\n`);
-  if (problems.length > 0 && servesAll(statuses)) {
+  if (problems.length > 0 && !overloaded && servesAll(statuses)) {
     const which = statuses.some(({ bucketsShown }) => bucketsShown === "own")
       ? "the buckets that you may use"
       : "every bucket at its R and W";

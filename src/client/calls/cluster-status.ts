@@ -30,6 +30,8 @@ export interface ClusterStatus {
   readonly clockOffsetMaxMs: number;
   /** Why the node considers itself isolated from the other members; null if it does not. Older nodes omit it. */
   readonly cutOff?: string | null;
+  /** Its recent load shedding, and what it is short of (`cpu`, `worker-cpu`, `disk`); absent if there is neither. */
+  readonly load?: { readonly refusedPerSecond: number; readonly saturated: readonly string[] };
   /** How many of its workers keep crashing; absent if none does. */
   readonly failingWorkers?: number;
   /** How many of its records are corrupt and await repair; absent if there are none. */

@@ -2,6 +2,7 @@ import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
 import type { Absent } from "../../core/quorum/availability.ts";
 import { effectProblems } from "../effect-problems.ts";
 import { effectsOf, mayBeDown } from "../effects.ts";
+import { overloadProblems } from "../limits/overload.ts";
 import { listed } from "../names.ts";
 import type { EndpointReport } from "../report.ts";
 import { changedSecret, restartObstacles } from "./credentials.ts";
@@ -30,6 +31,7 @@ export interface StopCheck {
   readonly cannotRejoin?: true;
 }
 
+const OVERLOAD_WARNING = "the cluster is overloaded, and may refuse more while a node is down";
 const NONE: ReadonlySet<string> = new Set();
 
 /** Adds to a check of the quorums whether the nodes could come back. */
@@ -87,7 +89,11 @@ export function checkStop(
     return { verdict: causes.length === 0 ? "safe" : "unsafe", effects: unavoidable, causes };
   }
   const effects = views.map((view) => failuresOf(source, view)).find((it) => it.length > 0) ?? [];
-  return { verdict: effects.length === 0 ? "safe" : "unsafe", effects, causes };
+  // Only a warning, because more workers or a larger machine need a restart.
+  const statuses = nodes.flatMap(({ status }) => status ?? []);
+  const warnings = overloadProblems(statuses).map(() => OVERLOAD_WARNING);
+  const verdict = effects.length === 0 ? "safe" : "unsafe";
+  return { verdict, effects, causes: [...causes, ...warnings] };
 }
 
 /** A minority cannot tell: the member may be serving clients on the other side of a network partition. */

@@ -29,6 +29,8 @@ export interface SystemTelemetry extends Telemetry, ProcessMetrics {
   scrape(): Promise<Scrape>;
   /** The current values of all metrics, which a worker reports to its member. */
   totals(): { readonly series: readonly SeriesValues[]; readonly usage: ProcessUsage };
+  /** The values of each series of a counter or histogram, including the workers' share. */
+  valuesOf(name: MetricName): readonly SeriesValues["values"][];
   /** Adds the change in one of a worker's series since its last report. */
   addSeries(increase: SeriesValues): void;
   /** Writes a worker's log line to this process's log. */
@@ -124,6 +126,7 @@ export function systemTelemetry(opts: {
       for (const update of gaugeUpdaters) update();
       return { series: seriesOf(families), usage: usage() };
     },
+    valuesOf: (name) => families[name].all.map(({ instrument }) => instrument.values()),
     addSeries: ({ name, labels, values }) => families[name].with(...labels).merge(values),
     addPauses,
     addUsage,

@@ -9,6 +9,7 @@ interface LiveViewModules {
   readonly node: ServedNode;
   readonly isDamaged: () => boolean;
   readonly credentials?: NodeView["credentials"];
+  readonly load?: () => NodeView["load"];
   readonly failingWorkers?: () => number;
 }
 
@@ -69,6 +70,9 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     },
     get resync() {
       return status?.resync;
+    },
+    get load() {
+      return modules.load?.();
     },
     get failingWorkers() {
       return modules.failingWorkers?.();

@@ -50,6 +50,9 @@ function histogram(name: string, labels: string, perMinute: Readonly<Record<stri
 const SLOW = { "0.25": 90, "0.5": 95, "1": 100, "+Inf": 100 };
 const QUICK = { "0.25": 100, "0.5": 100, "1": 100, "+Inf": 100 };
 
+const SHED = `kv_shed_requests_total{${NODE},kind="write"}`;
+const SATURATED = 'kv_saturated{job="quorate",instance="kv2:7080",resource="disk"}';
+
 const MIRROR_LABELS = { job: "quorate", bucket: "shop" };
 const mirror = (name: string, node = "kv1"): string =>
   `kv_mirror_${name}{job="quorate",instance="${node}:7080",bucket="shop"}`;
@@ -662,6 +665,19 @@ const CASES: Readonly<Record<string, Case>> = {
         [mirror("clock_offset_error_seconds")]: "1x100",
       },
     ],
+  },
+  KvOverloaded: {
+    fires: [
+      { saturated: "1x20", resource: "disk" },
+      { saturated: "0x20", resource: "unknown" },
+    ].map(({ saturated, resource }) => ({
+      series: { [SHED]: "0+6000x20", [SATURATED]: saturated },
+      notYet: "3m",
+      at: "6m",
+      labels: { job: "quorate", resource },
+    })),
+    // One surge, and a few queue timeouts a minute.
+    quiet: ["0x9 50000x90", "0+5x100"].map((shed) => ({ [SHED]: shed, [SATURATED]: "1x100" })),
   },
   KvRateLimited: {
     fires: [

@@ -71,6 +71,20 @@ groups:
         annotations:
           summary: "Over 0.6% of requests to {{ $labels.job }} fail; the monthly error budget (99.9%) lasts five days at this rate"
           runbook_url: docs/runbooks/KvErrorBudgetSlowBurn.md
+      - alert: KvOverloaded
+        # The saturated node may be a replica of those that refuse. KvErrorBudgetFastBurn pages if many requests fail.
+        expr: >-
+          (
+            max by (job, resource) (max_over_time(kv_saturated[5m])) > 0
+            or on (job) label_replace(max by (job) (kv_saturated), "resource", "unknown", "", "")
+          )
+          and on (job) sum by (job) (rate(kv_shed_requests_total[2m])) > 1
+        for: 3m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $labels.job }} is overloaded (bottleneck: {{ $labels.resource }}); reduce the load or add capacity"
+          runbook_url: docs/runbooks/KvOverloaded.md
       - alert: KvSlowOperations
         expr: job_op:kv_request_duration_seconds:p99_5m{op!="explain"} > 0.5
         for: 10m

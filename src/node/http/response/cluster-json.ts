@@ -63,6 +63,7 @@ export function clusterJson(view: NodeView): ClusterJson {
     resync: view.resync ?? null,
     damaged: view.isDamaged,
     ...(failingWorkers > 0 && { failingWorkers }),
+    load: view.load,
     quarantinedRecords: view.quarantinedRecords || undefined,
     credentials: view.credentials?.(),
     options: view.options,

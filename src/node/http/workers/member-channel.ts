@@ -5,6 +5,7 @@ import { KvError } from "../../../core/errors.ts";
 import { VERSION } from "../../../core/releases/build.ts";
 import type { HotKeyCounts, HotKeys, SegmentsOf } from "../../io/debug/hot-keys.ts";
 import { Profiler } from "../../io/debug/profiler.ts";
+import { watchCpuDemand } from "../../io/traffic/cpu-demand.ts";
 import { watchPauses, type Pauses } from "../../io/process-metrics.ts";
 import type { AppliedFiles } from "../../io/files/watched-files.ts";
 import type { HttpApi } from "../http-api.ts";
@@ -43,6 +44,7 @@ export class MemberChannel {
   /** Messages that arrived before `serve`, including `start`. */
   readonly #early: ToWorker[];
   #unsentLines = 0;
+  readonly #cpuDemand = watchCpuDemand();
   #takePauses: (() => Pauses) | undefined;
   #endProfile: (() => void) | undefined;
 
@@ -119,7 +121,11 @@ export class MemberChannel {
     switch (message.kind) {
       case "totals":
         this.#takePauses ??= watchPauses();
-        return { totals: telemetry.totals(), pauses: this.#takePauses() };
+        return {
+          totals: telemetry.totals(),
+          pauses: this.#takePauses(),
+          cpuDemand: this.#cpuDemand(),
+        };
       case "held":
         api.clientBytes.setHeldElsewhere(message.held);
         break;

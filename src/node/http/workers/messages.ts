@@ -52,6 +52,7 @@ export interface WorkerResponse {
   readonly totals?: { readonly series: readonly SeriesValues[]; readonly usage: ProcessUsage };
   /** Since the previous response that had them. */
   readonly pauses?: Pauses;
+  readonly cpuDemand?: number;
   readonly hotKeys?: HotKeyCounts;
 }
 

@@ -153,6 +153,11 @@ export class WorkerPool implements Workers {
     return this.#slots.filter(isInCrashLoop).length;
   }
 
+  /** That of the busiest worker; see `watchCpuDemand`. */
+  get cpuDemand(): number {
+    return Math.max(0, ...this.#ready.map(({ cpuDemand }) => cpuDemand));
+  }
+
   /** The member and its workers. */
   get processes(): number {
     return this.#options.count + 1;

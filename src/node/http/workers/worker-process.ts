@@ -27,6 +27,7 @@ const SUMMED_GAUGES: ReadonlySet<MetricName> = new Set([
   "inflightRequests",
   "peerInflight",
   "peerQueued",
+  "queuedRequests",
 ]);
 /** Alerts read these counters as the state of the links between members, so a worker's counts are left out. */
 const MEMBER_COUNTERS: ReadonlySet<MetricName> = new Set(["peerConnections", "suspicions"]);
@@ -58,6 +59,7 @@ export class WorkerProcess {
   connections = 0;
   /** `WorkerPool`'s ticks, one a second, since its last response. The pool detects a hung worker by them. */
   silentTicks = 0;
+  cpuDemand = 0;
   /** What it holds of the byte budget. */
   held: HeldBytes = [];
   #onProfile: ((profile?: object) => void) | undefined;
@@ -180,6 +182,7 @@ export class WorkerProcess {
         return this.#modules.telemetry.writeLine(message.line);
       case "response":
         this.silentTicks = 0;
+        this.cpuDemand = message.cpuDemand ?? this.cpuDemand;
         if (message.totals !== undefined) this.#addTotals(message.totals);
         if (message.pauses !== undefined) this.#modules.telemetry.addPauses(message.pauses);
         // The final totals, which a worker sends before it exits, respond to no call.

@@ -50,6 +50,11 @@ const FIVE_REPLICAS = { buckets: [bucket("wide", { n: 5, r: 3, w: 3 })] };
 const ONE_REPLICA = { buckets: [bucket("default"), bucket("cache", { n: 1, r: 1, w: 1 })] };
 
 describe("kv member ok-to-stop", () => {
+  test("warns of an overload, but allows the restart that may end it", async () => {
+    const overloaded = reports({ load: { refusedPerSecond: 50, saturated: ["cpu"] } });
+    expect(await check("n3", overloaded)).toEqual([0, expect.stringContaining("overloaded")]);
+  });
+
   test.each([
     ["the cluster is healthy", reports()],
     [

@@ -83,6 +83,13 @@ const ALERTS: Readonly<Record<string, Case>> = {
     /problem: the rebalance cannot copy/,
   ],
   KvTombstoneGcStalled: [{ n3: { tombstoneGc: GC } }, /note: tombstone garbage collection/],
+  KvOverloaded: [
+    {
+      c1: { load: { refusedPerSecond: 50, saturated: [] } },
+      n3: { load: { refusedPerSecond: 0, saturated: ["cpu"] } },
+    },
+    /problem: .*overloaded.* on c1: CPU time is short on n3/,
+  ],
   KvWorkerFailures: [{ n3: { failingWorkers: 1 } }, /problem: a worker of n3/],
   KvVersionSkew: [{ n3: { version: "0.2.0" } }, /note: .*n3 runs 0.2.0/],
   KvDocumentSkew: [{ n3: { documentVersion: 0 } }, /problem: .*version 0 on n3/],

@@ -4,6 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import type { Config } from "../../../../src/core/config/config.ts";
 import { AppliedFiles } from "../../../../src/node/io/files/watched-files.ts";
 import { ClientBytes } from "../../../../src/node/http/request/client-bytes.ts";
+import { NO_USAGE } from "../../../../src/node/io/process-metrics.ts";
 import { systemTelemetry } from "../../../../src/node/io/telemetry.ts";
 import { WorkerPool } from "../../../../src/node/http/workers/worker-pool.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
@@ -16,13 +17,14 @@ process.on("message", (text) => {
   const { kind, call, held } = v8.deserialize(Buffer.from(text, "base64"));
   if (kind === "stop") process.exit(0);
   if (kind === "held") send({ kind: "log", line: "others hold " + held.map(([, bytes]) => bytes) });
-  send({ kind: "response", call });
+  const totals = { series: [{ name: "queuedRequests", labels: [], values: [7] }], usage: ${JSON.stringify(NO_USAGE)} };
+  send({ kind: "response", call, ...(kind === "totals" && { totals, cpuDemand: 0.75 }) });
 });
 send({ kind: "held", held: [["ada", 30]] });
 send({ kind: "ready" });`;
 const PATIENT = { timeout: 60_000 };
 
-test("all processes share one byte budget, and a worker that no longer fits stops and frees its part", async () => {
+function startPool(fitting: () => number) {
   const mainFile = join(temporaryFolder(), "worker.cjs");
   writeFileSync(mainFile, WORKER);
   const lines: string[] = [];
@@ -35,19 +37,31 @@ test("all processes share one byte budget, and a worker that no longer fits stop
     { clientBytesMax: 100, requestTimeoutMaxMs: 1 },
     { telemetry },
   );
-  let fitting = 2;
   const pool = new WorkerPool(
     { count: 2, mainFile, config: { id: "n1" } as Config },
     {
       appliedFiles: new AppliedFiles(),
       telemetry,
-      fitting: () => fitting,
+      fitting,
       obstacle: () => undefined,
       release: async () => {},
     },
   );
   onTestFinished(() => pool.drain());
   pool.start({ relay: { port: 1, token: "" }, clientBytes });
+  return { clientBytes, lines, pool, telemetry };
+}
+
+test("a member reports the sum of its workers' queues, and the CPU demand of the busiest", async () => {
+  const { pool, telemetry } = startPool(() => 2);
+  const scraped = async (): Promise<string> => (await telemetry.scrape()).body;
+  await expect.poll(scraped, PATIENT).toContain("kv_queued_requests 14");
+  expect(pool.cpuDemand).toBe(0.75);
+});
+
+test("all processes share one byte budget, and a worker that no longer fits stops and frees its part", async () => {
+  let fitting = 2;
+  const { clientBytes, lines, pool } = startPool(() => fitting);
   const isFull = (user: string): boolean => clientBytes.refusal("not-applied", user) !== undefined;
   await expect.poll(() => pool.pids, PATIENT).toHaveLength(2);
   clientBytes.holdBody(39, "ada");

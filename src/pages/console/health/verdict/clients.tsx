@@ -1,7 +1,7 @@
 import "./clients.css";
 import { nodes } from "../../node/nodes.ts";
 import type { Trouble } from "./abilities.ts";
-import { abilities } from "./current.ts";
+import { abilities, health } from "./current.ts";
 
 /** The maximum number of bucket names in a row. */
 const NAMED_MAX = 6;
@@ -19,6 +19,7 @@ export function Clients() {
       </div>
       <p role="status">
         {known.text}
+        {health.value?.overloaded && " Some requests are refused because of overload."}
         {isPart && " This covers only the buckets that you can access."}
       </p>
       {known.troubles.length > 0 && <Troubles troubles={known.troubles} />}

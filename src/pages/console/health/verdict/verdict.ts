@@ -11,10 +11,14 @@ export interface Verdict {
   readonly text: string;
 }
 
-export function verdictOf({ problems, verdict }: Health, abilities?: Abilities): Verdict {
+export function verdictOf(
+  { overloaded, problems, verdict }: Health,
+  abilities?: Abilities,
+): Verdict {
   if (verdict === "unreachable") return { tone: "bad", text: "Cluster unreachable" };
   if (problems.length === 0) return { tone: "good", text: "Healthy" };
-  const isServed = abilities?.reads === 1 && abilities.writes === 1;
+  if (overloaded && problems.length === 1) return { tone: "bad", text: "Overloaded" };
+  const isServed = !overloaded && abilities?.reads === 1 && abilities.writes === 1;
   return {
     tone: isServed ? "warn" : "bad",
     text: problems.length === 1 ? "1 problem" : `${problems.length} problems`,
