@@ -63,9 +63,16 @@ function dnsSettings(settings: Settings): readonly string[] {
   ];
 }
 
+/**
+ * The idle connections that an nginx worker keeps. A node responds to many writes at once, after their shared commit.
+ * nginx closes the connections beyond this limit then, and must open them again for the next requests.
+ */
+const IDLE = { total: 600, perGroupMin: 64 };
+
 function groups(routes: readonly Route[], settings: Settings): readonly string[] {
   const server = (node: ProxiedNode, parameters: string): string =>
     `server ${addressText(node.address)} ${usesDns(node, settings) ? "resolve " : ""}${parameters};`;
+  const idleMax = Math.max(IDLE.perGroupMin, Math.ceil(IDLE.total / routes.length));
   const first = ({ name, own, partner, retry }: Route): string => {
     // Without a third node there is no choice, or both attempts could go to the same one.
     const servers =
@@ -74,7 +81,7 @@ function groups(routes: readonly Route[], settings: Settings): readonly string[]
         : ["max_fails=1 fail_timeout=15s", "max_fails=0 backup"].flatMap((parameters) =>
             [own, partner].map((node) => server(node, parameters)),
           );
-    return `upstream first_${name} { zone kv ${ZONE_SIZE}; least_conn; ${servers.join(" ")} keepalive 64; }`;
+    return `upstream first_${name} { zone kv ${ZONE_SIZE}; least_conn; ${servers.join(" ")} keepalive ${idleMax}; }`;
   };
   const second = ({ name, own, retry }: Route): string => {
     // The first attempt may have failed at only one of its node's addresses.
