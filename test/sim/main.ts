@@ -45,7 +45,7 @@ Simulates clusters deterministically on virtual time, and checks their guarantee
       --workload register | set | counter | churn | sessions | forgetting | members |
                           buckets | coordinators | followers | lone-faults | rests | upgrade |
                           increment | lock | batches | ranges | retries | mirrors | transactions |
-                          quorums | unmounts | bursts
+                          quorums | unmounts | bursts | overload
       --traces                print each run's trace hash; equal hashes mean equal behaviour
   --seed 42 [--trace]         run one seed; --trace prints every event
   --config FILE.json          run one scenario, in the form that a failure prints

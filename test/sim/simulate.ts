@@ -6,6 +6,7 @@ import { previousReleaseNode } from "../support/previous-release/node.ts";
 import type { RunSummary } from "./campaigns/verdict.ts";
 import { checkersOf } from "./checkers.ts";
 import { Coordination } from "./coordination/coordination.ts";
+import { Surges } from "./clients/surges.ts";
 import { Workload } from "./clients/workload.ts";
 import { SingleNodeFaults } from "./nemesis/single-node-faults.ts";
 import { Nemesis } from "./nemesis/nemesis.ts";
@@ -68,7 +69,9 @@ export async function simulate(
   const ranges = new RangeReaders(world);
   const coordination = scenario.coordination && new Coordination(world, scenario.coordination);
   const workload = coordination ?? new Workload(world);
+  const surges = scenario.overload && new Surges(world, scenario.overload);
   await time.runUntil(() => workload.isDone, { withinMs: RUN_MS_MAX });
+  if (surges !== undefined) await time.settled(surges.stop());
   checkBugs(world);
   nemesis.end();
   scaler.end();
@@ -87,6 +90,7 @@ export async function simulate(
   await owner.untilSwitched();
   if (scenario.antiEntropy === true) await checkCaughtUp(world, keysOf(scenario));
   const recorded = await time.settled<Partial<History>>(workload.end(), { withinMs: RUN_MS_MAX });
+  if (surges !== undefined) await time.settled(surges.checkService());
   await rejectPartialWrite(world, keysOf(scenario));
   if (isStrong(scenario)) await readLast(world, keysOf(scenario));
   const replicas = await readEverywhere(world);

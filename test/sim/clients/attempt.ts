@@ -203,7 +203,7 @@ export function attempt(
           respond(error.outcome, { ...NO_VERSION, timestamp, session: next, found }, error.code);
         },
       );
-    if (batch === undefined) machine.receive(send);
+    if (batch === undefined) machine.receive((it) => send(machine.withCapacity(it)));
     else send(batch);
   });
 }

@@ -26,7 +26,11 @@ export function nextPlan(scenario: Scenario, client: Client, id: string): Plan {
   return ofKind(plan, CHURN[client.steps % CHURN.length] ?? "get", scenario);
 }
 
-function registerPlan(scenario: Scenario, { number, rng, ttlRng }: Client, id: string): Plan {
+export function registerPlan(
+  scenario: Scenario,
+  { number, rng, ttlRng }: Pick<Client, "number" | "rng" | "ttlRng">,
+  id: string,
+): Plan {
   const { keys, n, r, w, weakShare, asyncShare, deleteShare, ttlShare } = scenario;
   const write = rng.fraction() < 0.5;
   const weak = rng.fraction() < weakShare;

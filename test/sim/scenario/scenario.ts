@@ -9,6 +9,7 @@ import { asBursts, withBatches, type BatchScenario } from "./batch-scenario.ts";
 import { withCoordination, type CoordinationScenario } from "./coordination-scenario.ts";
 import { generateFaults, generateFaultShare, type FaultKind } from "./fault-kinds.ts";
 import { generateKnobs, type Knobs } from "./knobs.ts";
+import { withOverload, type OverloadScenario } from "./overload-scenario.ts";
 import { withRetries, type RetryScenario } from "./retry-scenario.ts";
 import { withTransactions } from "./transaction-scenario.ts";
 import { generateUpgrade, type UpgradeScenario } from "./upgrade-scenario.ts";
@@ -160,6 +161,8 @@ export interface Scenario {
   readonly batches?: BatchScenario | undefined;
   /** undefined: clients retry only by `retryShare` and `repeatShare`. */
   readonly retries?: RetryScenario | undefined;
+  /** undefined: nodes have unlimited capacity. */
+  readonly overload?: OverloadScenario | undefined;
   /** The clients use atomic counters, locks or transactions instead of `workload`. */
   readonly coordination?: CoordinationScenario | undefined;
 }
@@ -270,6 +273,10 @@ export function generateScenario(
   rng: SeededRng,
   wanted: ScenarioConstraints = {},
 ): Scenario {
+  if (wanted.workload === "overload") {
+    const register = generateWanted(seed, rng, { mode: wanted.mode, workload: "register" });
+    return withOverload(register, rng.fork("overload"));
+  }
   if (wanted.workload === "unmounts") {
     // Terminates because many scenarios qualify.
     for (let draw = 0; ; draw++) {

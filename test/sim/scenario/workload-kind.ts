@@ -26,6 +26,7 @@ export type WorkloadKind = (typeof WORKLOAD_KINDS)[number];
  * - members: any workload, while nodes join and leave.
  * - buckets: any workload, while buckets change.
  * - lone-faults: a register, while faults affect one node at a time.
+ * - overload: a register, while surges exceed the capacity of one node after another.
  * - quorums: any workload, while R and W change together.
  * - ranges: as members, with range reads in a bucket with partition keys.
  * - rests: any workload, with pauses long enough for nodes to enter idle mode.
@@ -47,6 +48,7 @@ const WANTED_KINDS = [
   "members",
   "buckets",
   "lone-faults",
+  "overload",
   "quorums",
   "ranges",
   "rests",

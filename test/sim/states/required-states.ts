@@ -170,6 +170,7 @@ export function requiredStates({
   if (workload === "transactions")
     return [...REQUIRED_OF_COORDINATION, ...REQUIRED_OF_TRANSACTIONS];
   if (workload === "unmounts") return ["several disks were absent", "a node finished a resync"];
+  if (workload === "overload") return ["a read was shed", "a write was shed"];
   if (workload === "retries") return REQUIRED_OF_RETRIES;
   if (workload === "ranges") return REQUIRED_OF_RANGES;
   if (workload === "increment") return [...REQUIRED_OF_COORDINATION, ...REQUIRED_OF_COUNTERS];

@@ -10,6 +10,7 @@ import { Machine, type MachineOptions, type Program } from "../../../src/simulat
 import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
 import type { ReplicaState } from "./inferred-leases.ts";
 import { CURRENT_RELEASE } from "./programs.ts";
+import { LimitedProcess } from "./limited-process.ts";
 import type { World } from "./world.ts";
 
 const BOOT_MS = 20;
@@ -24,6 +25,7 @@ export class SupervisedMachine extends Machine {
   #program: Program | undefined;
   /** The node of the current process, even before it takes requests. */
   #opened: ServedNode | undefined;
+  #limited: { readonly life: number; readonly process: LimitedProcess } | undefined;
   #isPaused = false;
   #isBroken = false;
   /** The machine has failed, and its disk has not been replaced since. */
@@ -117,6 +119,17 @@ export class SupervisedMachine extends Machine {
       this.#world.sometimes.note("a client's request ran after a pause");
       if (this.operations !== undefined) handle(this.operations);
     });
+  }
+
+  /** In a run with overload, requests take CPU time and pass admission control. */
+  withCapacity(operations: Operations): Pick<Operations, "read" | "write"> {
+    const { scenario, sometimes } = this.#world;
+    if (scenario.overload === undefined) return operations;
+    if (this.#limited?.life !== this.lives) {
+      const note = (kind: string): void => sometimes.note(`a ${kind} was shed`);
+      this.#limited = { life: this.lives, process: new LimitedProcess(operations, this, note) };
+    }
+    return this.#limited.process;
   }
 
   pause(): void {

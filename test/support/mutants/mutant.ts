@@ -35,6 +35,7 @@ export interface Mutant extends Edit {
     | "lock"
     | "members"
     | "mirrors"
+    | "overload"
     | "quorums"
     | "ranges"
     | "batches"

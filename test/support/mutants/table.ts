@@ -8,6 +8,7 @@ import { CLUSTER_CONFIG } from "./cluster-config.ts";
 import { MEMBERS } from "./members.ts";
 import { MIRRORS } from "./mirrors.ts";
 import type { Mutant } from "./mutant.ts";
+import { OVERLOAD } from "./overload.ts";
 import { QUORUMS } from "./quorums.ts";
 import { RANGES } from "./ranges.ts";
 import { SIBLINGS } from "./siblings.ts";
@@ -33,5 +34,6 @@ export const MUTANTS: ReadonlyMap<string, Mutant> = new Map(
     ...RANGES,
     ...MIRRORS,
     ...TRANSACTIONS,
+    ...OVERLOAD,
   }),
 );

@@ -1,0 +1,22 @@
+import type { Mutant } from "./mutant.ts";
+
+export const OVERLOAD: Readonly<Record<string, Mutant>> = {
+  "evicted-request-starts": {
+    breaks: "a request that was evicted from the admission queue is refused, but runs anyway",
+    file: "src/node/http/overload/load-shedder",
+    find: "timer?.cancel();",
+    replace: "timer?.cancel(); if (!hasEntered) work.start(work.timeoutMs).catch(() => {});",
+    checkers: ["outcome-honesty"],
+    workload: "overload",
+    seeds: 3,
+  },
+  "everything-is-admitted": {
+    breaks: "admission control starts every request at once",
+    file: "src/node/http/overload/load-shedder",
+    find: "const lane = this.#laneOf(work.kind);",
+    replace: "return work.start(work.timeoutMs); const lane = undefined;",
+    checkers: ["liveness"],
+    workload: "overload",
+    seeds: 3,
+  },
+};
