@@ -4,7 +4,7 @@ import { messageOf } from "../../core/errors.ts";
 import { hasPassword, redactUrl } from "../../core/redact-url.ts";
 import type { Driver } from "../../test-bench/workload/driver.ts";
 import { checkDriverOptions, loadDriver, QUORATE } from "../../test-bench/drivers/load-driver.ts";
-import type { FaultKind } from "../../test-bench/nemesis/fault-actions.ts";
+import type { TestFault } from "../../test-bench/nemesis/fault-actions.ts";
 import type { RunRecord } from "../../test-bench/run/check-run.ts";
 import { timeoutMsOf, type TestOptions } from "../../test-bench/run/run-test.ts";
 import { PORTABLE_WORKLOADS, TEST_WORKLOADS } from "../../test-bench/workload/workloads.ts";
@@ -94,13 +94,15 @@ async function driverOf(flags: RunFlags): Promise<Driver> {
   }
 }
 
-function faultsOf(flags: RunFlags, nemesis: OpenNemesis | undefined): readonly FaultKind[] {
+function faultsOf(flags: RunFlags, nemesis: OpenNemesis | undefined): readonly TestFault[] {
+  if (flags.faults?.includes("overload") && flags.driver !== QUORATE)
+    throw usage("the fault overload needs the driver quorate");
   if (nemesis === undefined) {
     if ((flags.faults ?? flags.faultSeconds) === undefined) return [];
     throw usage("--faults and --fault-seconds need --nemesis");
   }
   const { faults } = nemesis.control;
-  const missing = flags.faults?.filter((fault) => !faults.includes(fault)) ?? [];
+  const missing = flags.faults?.filter((it) => it !== "overload" && !faults.includes(it)) ?? [];
   if (missing.length === 0) return flags.faults ?? faults;
   throw usage(
     `the nemesis ${flags.nemesis} has no ${missing.join(", ")}, only ${faults.join(", ")}`,

@@ -1,4 +1,4 @@
-import type { FaultKind } from "../../test-bench/nemesis/fault-actions.ts";
+import type { TestFault } from "../../test-bench/nemesis/fault-actions.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
 
 /** The flags of `kv test run`. */
@@ -13,7 +13,7 @@ export interface RunFlags extends GlobalFlags {
   readonly clients: number;
   readonly seed: string;
   readonly nemesis?: string;
-  readonly faults?: readonly FaultKind[];
+  readonly faults?: readonly TestFault[];
   readonly faultSeconds?: number;
   readonly asIfStrict?: boolean;
   readonly junit?: string;

@@ -1,6 +1,7 @@
 import { hasCode, KvClient, KvError } from "../../client/client.ts";
 import { limitsOf, type ClientCredentials } from "../../client/options.ts";
 import type { Mode } from "../../core/buckets/bucket.ts";
+import { startFlood, type StopFlood } from "../nemesis/flood.ts";
 import type { Driver, Store, Target } from "../workload/driver.ts";
 import { Etags } from "../workload/etags.ts";
 import { TEST_WORKLOADS } from "../workload/workloads.ts";
@@ -53,7 +54,8 @@ async function open(target: Target, { credentials, ...sizes }: QuorateOptions): 
     if (retrying !== undefined) clients.push(retrying.client);
     const bucket = await createBucket(admin, { ...sizes, name, mode, timeoutMs });
     const store = storeOf(bucket, retrying === undefined ? endpoints : [retrying]);
-    return { ...store, cleanUp: () => removeBucket(admin, name), close };
+    const flood = (): StopFlood => startFlood(urls, name, credentials);
+    return { ...store, flood, cleanUp: () => removeBucket(admin, name), close };
   } catch (error) {
     await close();
     throw error;

@@ -1,5 +1,8 @@
 export const FAULT_KINDS = ["partition", "kill", "pause", "kill-worker"] as const;
 export type FaultKind = (typeof FAULT_KINDS)[number];
+/** `overload` comes from the driver instead of the nemesis, and only on request. */
+export const TEST_FAULTS = [...FAULT_KINDS, "overload"] as const;
+export type TestFault = (typeof TEST_FAULTS)[number];
 
 /** The action that undoes each fault. A node replaces its workers by itself. */
 export const INVERSES = {

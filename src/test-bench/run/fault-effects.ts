@@ -56,6 +56,8 @@ export function faultEffects(
         `an effect of ${name} (${witness} kept responding; check the nemesis command)`,
     );
   const warnings = [...grouped(judged, ({ fault }) => fault)]
+    // A store is meant to hide a flood from its other clients.
+    .filter(([fault]) => fault !== "overload")
     .filter(([, spans]) => spans.every(({ effect }) => effect === "unknown"))
     .map(
       ([fault]) =>

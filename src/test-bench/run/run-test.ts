@@ -3,7 +3,8 @@ import { messageOf } from "../../core/errors.ts";
 import { SeededRng } from "../../simulation/adapters/seeded-rng.ts";
 import type { Store } from "../workload/driver.ts";
 import type { ClusterControl } from "../nemesis/cluster-control.ts";
-import type { FaultKind } from "../nemesis/fault-actions.ts";
+import type { TestFault } from "../nemesis/fault-actions.ts";
+import type { StopFlood } from "../nemesis/flood.ts";
 import { FaultScheduler, TIMING, type Schedule } from "../nemesis/scheduler.ts";
 import { shuffled } from "../../simulation/adapters/shuffled.ts";
 import { Load } from "../workload/load.ts";
@@ -31,7 +32,7 @@ export interface TestOptions {
   readonly seconds: number;
   readonly clients: number;
   readonly seed: string;
-  readonly faults: readonly FaultKind[];
+  readonly faults: readonly TestFault[];
   /** undefined: each fault lasts a random time. */
   readonly faultSeconds: number | undefined;
   readonly folder: string;
@@ -149,11 +150,16 @@ async function awaitEvidence(
 function scheduleOf(
   { faults, faultSeconds, seconds, endpoints, workload }: TestOptions,
   control: ClusterControl,
-  { rng, onProgress, store: { bucket, connections } }: FaultModules,
-): Schedule<{ readonly what: string }> {
+  { rng, onProgress, store }: FaultModules,
+): Schedule<{ readonly what: string; readonly stop?: StopFlood | undefined }> {
+  const { bucket, connections } = store;
   const topology = { bucket, connections, endpoints, nodes: control.nodes };
   // A fault hits every node once before it hits any again, so that a short test reaches the leader too.
-  const begin = async (fault: FaultKind, left: string[]) => {
+  const begin = async (fault: TestFault, left: string[]) => {
+    if (fault === "overload") {
+      onProgress(fault);
+      return { what: "all endpoints", stop: store.flood?.() };
+    }
     if (left.length === 0) left.push(...shuffled(control.nodes, rng));
     const node = left.pop() ?? "";
     const others = control.nodes.filter((other) => other !== node);
@@ -177,7 +183,8 @@ function scheduleOf(
       const left: string[] = [];
       return { name, begin: () => begin(name, left) };
     }),
-    async end() {
+    async end(active) {
+      for (const { stop } of active) if (stop !== undefined) onProgress(stop());
       await control.healAll();
       onProgress("healed");
     },

@@ -29,6 +29,8 @@ export interface Store {
   readonly connections: readonly Connection[];
   /** Quorate only. Any other store is held to linearizability. */
   readonly bucket?: BucketSettings | undefined;
+  /** Quorate only. Overloads the store. @returns a function that ends this, and describes the result */
+  flood?(): () => string;
   /** Removes the namespace, and nothing else. */
   cleanUp(): Promise<void>;
   close(): Promise<void>;

@@ -11,6 +11,7 @@ import type { QuiescentPeriod } from "../../../src/test-bench/checker/guarantees
 import { createBucket, storeOf } from "../../../src/test-bench/drivers/quorate.ts";
 import type { Need } from "../nemesis/fault.ts";
 import { Nemesis } from "../nemesis/nemesis.ts";
+import { FLOOD_BUCKET, OVERLOAD } from "../nemesis/overload.ts";
 import { Backups, type BackupResult } from "../workload/backups.ts";
 import { PlainCallers, type PlainCallerResult } from "../workload/plain-callers.ts";
 import { Subscriber, type SubscriptionResult } from "../workload/subscriber.ts";
@@ -101,6 +102,8 @@ export async function runOnce(
   if (options.plainHttp === true)
     await createBucket(first.client, { name: PLAIN_BUCKET, mode, n, timeoutMs });
   const faults = faultsNamed(options.faults);
+  if (faults.includes(OVERLOAD))
+    await createBucket(first.client, { name: FLOOD_BUCKET, mode, n, timeoutMs });
   const valueBytes = Math.max(created.valueBytes, ...faults.map((it) => it.valueBytes ?? 0));
   const load = new Load(
     workload,

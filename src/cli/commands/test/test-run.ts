@@ -1,5 +1,9 @@
 import { InvalidArgumentError, Option, type Command } from "commander";
-import { FAULT_KINDS, type FaultKind } from "../../../test-bench/nemesis/fault-actions.ts";
+import {
+  FAULT_KINDS,
+  TEST_FAULTS,
+  type TestFault,
+} from "../../../test-bench/nemesis/fault-actions.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { listOf, wholeNumberOf } from "../../settings/table.ts";
 import type { Shell } from "../../shell.ts";
@@ -51,7 +55,11 @@ export function addTestRun(group: KvCommand, shell: Shell): void {
     .option("--r <COUNT>", "read quorum (default: a majority)", upTo(REPLICAS_MAX))
     .option("--w <COUNT>", "write quorum (default: a majority)", upTo(REPLICAS_MAX))
     .option("--nemesis <FILE|dev>", "JSON file of fault commands, or dev for the nodes of kv dev")
-    .option("--faults <NAME,…>", `inject only some of ${FAULT_KINDS.join(", ")}`, faultsOf)
+    .option(
+      "--faults <NAME,…>",
+      `inject only some of ${FAULT_KINDS.join(", ")}; or overload, which is off by default`,
+      faultsOf,
+    )
     .option(
       "--fault-seconds <SECONDS>",
       "how long each fault lasts (default: 2 to 6; for retry-*, 6 to 8)",
@@ -82,11 +90,11 @@ function upTo(max: number): (text: string) => number {
   };
 }
 
-function faultsOf(text: string): readonly FaultKind[] {
+function faultsOf(text: string): readonly TestFault[] {
   const names = new Set(listOf(text));
-  const faults = FAULT_KINDS.filter((fault) => names.has(fault));
+  const faults = TEST_FAULTS.filter((fault) => names.has(fault));
   if (faults.length > 0 && faults.length === names.size) return faults;
-  throw new InvalidArgumentError(`It must list some of ${FAULT_KINDS.join(", ")}.`);
+  throw new InvalidArgumentError(`It must list some of ${TEST_FAULTS.join(", ")}.`);
 }
 
 function withOption(
