@@ -444,7 +444,11 @@ export class HttpApi {
     const requestCert = tlsClients === "verified";
     const allowPlaintext = this.#allowPlaintext;
     const schedule = (socket: Socket, begin: () => void): void =>
-      this.#shedder.queueHandshake({ begin, close: () => socket.resetAndDestroy() });
+      this.#shedder.queueHandshake({
+        address: socket.remoteAddress,
+        begin,
+        close: () => socket.resetAndDestroy(),
+      });
     return (
       certificates?.createServer({ ...options, allowPlaintext, requestCert }, schedule) ??
       createServer(options)

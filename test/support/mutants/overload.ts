@@ -13,7 +13,7 @@ export const OVERLOAD: Readonly<Record<string, Mutant>> = {
   "everything-is-admitted": {
     breaks: "admission control starts every request at once",
     file: "src/node/http/overload/load-shedder",
-    find: "const lane = this.#laneOf(work.kind);",
+    find: "const lane = this.#laneOf(kind, slots);",
     replace: "return work.start(work.timeoutMs); const lane = undefined;",
     checkers: ["liveness"],
     workload: "overload",

@@ -75,22 +75,24 @@ export class AdaptiveLimit {
     sample.served += keys;
     sample.totalMs += keys * tookMs;
     sample.fastestMs = Math.min(sample.fastestMs, tookMs);
-    if (isFast) sample.fast += keys;
+    if (!isFast) return;
+    sample.fast += keys;
+    sample.fastMs += keys * tookMs;
   }
 
   update({ hasQueued, peak, utilisation }: Usage, now: Instant): void {
     const { initial, min, targetDelayMs } = this.#options;
+    const hasSpareTime = utilisation < SPARE.utilisationMax;
     const isIdle = utilisation < IDLE_UTILISATION;
-    this.#toleratedMs =
-      targetDelayMs + (utilisation < SPARE.utilisationMax ? SPARE.extraDelayMs : 0);
-    const { failedLate, fast, fastestMs, served, totalMs } = this.#sample;
+    this.#toleratedMs = targetDelayMs + (hasSpareTime ? SPARE.extraDelayMs : 0);
+    const { failedLate, fast, fastMs, fastestMs, served, totalMs } = this.#sample;
     this.#sample = emptySample();
     if (served > 0) {
       this.#latencyMs = totalMs / served;
       if (peak <= min || fastestMs < this.#baselineMs) this.#baselineMs = fastestMs;
     }
-    // Timeouts on an idle process come from missing replicas, and a lower limit would only delay those errors.
-    const judged = served + (isIdle ? 0 : failedLate);
+    // With time to spare, timeouts come from locks or missing replicas, and a lower limit would only delay those errors.
+    const judged = served + (hasSpareTime ? 0 : failedLate);
     if (fast < judged * FAST_SHARE_MIN) {
       const factor = Math.min(0.9, Math.max(0.5, this.targetMs / this.#latencyMs));
       this.#keys = Math.max(min, Math.floor(this.#keys * factor));
@@ -102,7 +104,7 @@ export class AdaptiveLimit {
       this.#keys = Math.max(peak < min ? resting : min, Math.min(this.#keys, resting + 2 * peak));
       this.#progressAt = undefined;
     } else if (fast > 0) {
-      const headroom = Math.max(0.1, (this.targetMs - this.#latencyMs) / this.#toleratedMs);
+      const headroom = Math.max(0.1, (this.targetMs - fastMs / fast) / this.#toleratedMs);
       this.#keys += Math.ceil(Math.min(fast, this.#keys) * headroom);
     } else if (now - (this.#progressAt ??= now) >= 2 * this.#latencyMs) {
       // The running requests are blocked, and those behind them may not be.
@@ -112,6 +114,9 @@ export class AdaptiveLimit {
   }
 }
 
-function emptySample(): Record<"served" | "fast" | "failedLate" | "totalMs" | "fastestMs", number> {
-  return { served: 0, fast: 0, failedLate: 0, totalMs: 0, fastestMs: Infinity };
+function emptySample(): Record<
+  "served" | "fast" | "fastMs" | "failedLate" | "totalMs" | "fastestMs",
+  number
+> {
+  return { served: 0, fast: 0, fastMs: 0, failedLate: 0, totalMs: 0, fastestMs: Infinity };
 }

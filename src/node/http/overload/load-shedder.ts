@@ -4,6 +4,7 @@ import type { Tenant } from "../../../core/limits/tenant-shares.ts";
 import type { BaseModules } from "../../../ports/base-modules.ts";
 import type { Instant, Timer } from "../../../ports/clock.ts";
 import type { FinishedRequest, LimitOptions } from "./adaptive-limit.ts";
+import { KeyContention, type KeySlots } from "./key-contention.ts";
 import { Lane, type Claim } from "./lane.ts";
 import { NewConnections, type Handshake } from "./new-connections.ts";
 import { OverloadDetector } from "./overload-detector.ts";
@@ -27,8 +28,7 @@ export type RequestKind = keyof typeof LANES;
 const UPDATE_MS = 100;
 /** A connection is read again only after its response, so this also limits how many requests the next turn parses. */
 const REFUSALS_PER_TURN = 64;
-/** A request leaves the queue in time to have this many target latencies left, or else half of its timeout. */
-const RESERVED_LATENCIES = 3;
+const NO_SLOTS: KeySlots = [];
 
 // Shared, because a stack trace costs more than the rest of a refusal.
 const OVERLOADED = refusal("this node gets more requests than it can serve");
@@ -44,6 +44,8 @@ export interface Requester {
 export interface Work<T> {
   readonly kind: RequestKind;
   readonly keys: number;
+  /** The keys for which it may have to wait. */
+  readonly slots?: KeySlots;
   /** The client's timeout, which includes the wait. The node's default starts with the work. */
   readonly timeoutMs: number | undefined;
   readonly start: (timeoutMs: number | undefined) => Promise<T>;
@@ -80,6 +82,9 @@ export class LoadShedder {
   readonly #options: LoadShedderOptions;
   readonly #modules: LoadShedderModules;
   readonly #lanes = new Map<RequestKind, Lane>();
+  /** For the requests with a hot key, which would otherwise take all places of their kind. */
+  readonly #hotLanes = new Map<RequestKind, Lane>();
+  readonly #contention = new KeyContention();
   readonly #detector = new OverloadDetector();
   readonly #connections = new NewConnections(this.#detector);
   /** These keep their place until the end of a turn, which limits how many requests one turn starts. */
@@ -101,23 +106,25 @@ export class LoadShedder {
 
   /** @throws what `work.start` throws, or KvError `overloaded` */
   run<T>(requester: Requester, work: Work<T>): Promise<T> {
-    if (this.isRefusing(work.kind, requester)) return this.#reject(work, OVERLOADED);
+    const { kind, slots = NO_SLOTS } = work;
+    if (this.isRefusing(kind, requester, slots)) return this.#reject(work, OVERLOADED);
     const now = this.#modules.clock.now();
-    const lane = this.#laneOf(work.kind);
+    const lane = this.#laneOf(kind, slots);
     const claim = { keys: Math.max(1, work.keys), user: requester.user };
     this.#wasUsed = true;
     if (this.#timer === undefined) this.#startUpdates(now);
     this.#detector.arrived(requester);
+    this.#contention.add(slots, 1);
     return lane.enter(claim)
       ? this.#start(work, { claim, lane, leftMs: work.timeoutMs, now })
       : this.#queue(requester, work, { claim, lane, since: now });
   }
 
   /** Whether {@link run} would refuse such a request. A route that asks first can skip parsing it, and {@link refuse}. */
-  isRefusing(kind: RequestKind, { reusesConnection, user }: Requester): boolean {
+  isRefusing(kind: RequestKind, { reusesConnection, user }: Requester, slots: KeySlots): boolean {
     const { isOverloaded, waitMs } = this.#detector;
     if (!isOverloaded) return false;
-    const lane = this.#laneOf(kind);
+    const lane = this.#laneOf(kind, slots);
     if (!this.#connections.areScarce) return lane.isFullFor(user, { keysMax: Infinity, waitMs });
     // A refusal frees a connection, which costs both sides far less than opening another. A request on a new one has
     // already waited in the kernel, and its caller may be gone.
@@ -146,7 +153,7 @@ export class LoadShedder {
     this.#endTurnSoon();
   }
 
-  queueHandshake({ begin, close }: Handshake): void {
+  queueHandshake({ address, begin, close }: Handshake): void {
     const { clock, telemetry } = this.#modules;
     const now = clock.now();
     const refuse = (): void => {
@@ -154,14 +161,15 @@ export class LoadShedder {
       this.#detector.refused();
       close();
     };
-    this.#connections.queue({ begin, close: refuse }, now);
+    this.#connections.queue({ address, begin, close: refuse }, now);
     if (this.#timer === undefined) this.#startUpdates(now);
     this.#endTurnSoon();
   }
 
-  #laneOf(kind: RequestKind): Lane {
-    let lane = this.#lanes.get(kind);
-    if (lane === undefined) this.#lanes.set(kind, (lane = new Lane(LANES[kind])));
+  #laneOf(kind: RequestKind, slots: KeySlots): Lane {
+    const lanes = this.#contention.isHot(slots) ? this.#hotLanes : this.#lanes;
+    let lane = lanes.get(kind);
+    if (lane === undefined) lanes.set(kind, (lane = new Lane(LANES[kind])));
     return lane;
   }
 
@@ -171,12 +179,13 @@ export class LoadShedder {
     { claim, lane, since }: { claim: Claim; lane: Lane; since: Instant },
   ): Promise<T> {
     const { clock } = this.#modules;
-    const { timeoutMs } = work;
+    const { kind, slots = NO_SLOTS, timeoutMs } = work;
     let timer: Timer | undefined;
     const hasEntered = await new Promise<boolean>((resolve) => {
       const evict = lane.wait(claim, since, resolve);
       if (timeoutMs === undefined) return;
-      const reservedMs = Math.min(timeoutMs / 2, RESERVED_LATENCIES * lane.limit.targetMs);
+      // A request that started without time to finish would end with an unknown outcome.
+      const reservedMs = Math.min(timeoutMs / 2, lane.limit.targetMs + LANES[kind].targetDelayMs);
       const waitMs = Math.min(timeoutMs - reservedMs, this.#options.requestTimeoutMaxMs);
       timer = clock.after(waitMs, evict);
     });
@@ -187,18 +196,20 @@ export class LoadShedder {
       return await this.#start(work, { claim, lane, leftMs, now });
     }
     if (hasEntered) lane.release(claim);
+    this.#contention.add(slots, -1);
     this.#detector.left(hasEntered ? "abandoned" : "other");
     return await this.#reject(work, this.#detector.isOverloaded ? OVERLOADED : TIMED_OUT);
   }
 
   #start<T>(
-    { start, timeoutMs }: Work<T>,
+    { slots = NO_SLOTS, start, timeoutMs }: Work<T>,
     place: { claim: Claim; lane: Lane; leftMs: number | undefined; now: Instant },
   ): Promise<T> {
     const { claim, lane, leftMs, now: startedAt } = place;
     const { keys, user } = claim;
     const finish = (isServed: boolean): void => {
       this.#finished.push({ isServed, keys, lane, startedAt, timeoutMs, user });
+      this.#contention.add(slots, -1);
       this.#detector.left("finished");
       this.#endTurnSoon();
     };
@@ -257,7 +268,7 @@ export class LoadShedder {
     const { clock, telemetry } = this.#modules;
     const { requestTimeoutMaxMs } = this.#options;
     const now = clock.now();
-    const lanes = [...this.#lanes.values()];
+    const lanes = [...this.#lanes.values(), ...this.#hotLanes.values()];
     const isOverloaded = this.#detectOverload(lanes, now);
     const elapsedMs = Math.max(UPDATE_MS, now - this.#updatedAt);
     const utilisation = this.#modules.utilisation();

@@ -2,6 +2,7 @@ import type { Instant } from "../../../ports/clock.ts";
 import type { OverloadDetector } from "./overload-detector.ts";
 
 export interface Handshake {
+  readonly address: string | undefined;
   readonly begin: () => void;
   readonly close: () => void;
 }
@@ -10,6 +11,8 @@ export interface Handshake {
 const PRIORITY = { everyMs: 200, forMs: 150, forMsInOverload: 30 };
 /** In overload, a handshake costs as much as several requests, and adds nothing to the throughput. */
 const HANDSHAKES = { perRequest: 0.1, perUpdate: 6, savedMax: 16, queuedMax: 16, waitMsMax: 500 };
+/** A host that connects this rarely, as a health probe does, may exceed `queuedMax`. */
+const RARE = { max: 8, withinMs: 1_000 };
 /** So many new connections between two updates show that clients have more requests than connections. */
 const SHORTAGE_ACCEPTS_MIN = 4;
 
@@ -22,6 +25,8 @@ export class NewConnections {
   readonly #detector: OverloadDetector;
   /** Oldest first. */
   readonly #handshakes: (Handshake & { readonly since: Instant })[] = [];
+  readonly #byAddress = new Map<Handshake["address"], number>();
+  #countedFrom: Instant = -Infinity;
   #handshakeBudget = 0;
   #hasAccepted = false;
   /** Since the last update, and in the interval before. */
@@ -43,9 +48,8 @@ export class NewConnections {
   }
 
   queue(handshake: Handshake, since: Instant): void {
-    if (this.#detector.isOverloaded && this.#handshakes.length >= HANDSHAKES.queuedMax) {
-      return handshake.close();
-    }
+    const isFrequent = this.#detector.isOverloaded && this.#countFrom(handshake, since) > RARE.max;
+    if (isFrequent && this.#handshakes.length >= HANDSHAKES.queuedMax) return handshake.close();
     this.#handshakes.push({ ...handshake, since });
     this.#detector.arrived({ reusesConnection: false });
   }
@@ -94,6 +98,16 @@ export class NewConnections {
       this.#detector.left("other");
       close();
     }
+  }
+
+  #countFrom({ address }: Handshake, now: Instant): number {
+    if (now - this.#countedFrom >= RARE.withinMs) {
+      this.#countedFrom = now;
+      this.#byAddress.clear();
+    }
+    const count = (this.#byAddress.get(address) ?? 0) + 1;
+    this.#byAddress.set(address, count);
+    return count;
   }
 
   #earn(handshakes: number): void {

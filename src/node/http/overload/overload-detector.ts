@@ -22,11 +22,15 @@ const FLOOD = { connectionsMin: 600, withinMs: 950, stepsMin: 5, stepMin: 8 };
 /** The overload is over after this long without a refusal. */
 const CALM_MS = 2_000;
 /**
- * How long an overloaded node lets requests wait. This grows, because waiting callers that come back at once after a
- * refusal would otherwise keep the node overloaded after a surge. It grows faster while few requests are refused, as at
- * the end of a surge, when a longer queue may hold them all.
+ * Refused callers that come back look like a surge, and could keep a node overloaded for ever. So it stops refusing for
+ * a trial, at intervals that double. If callers then open more connections, their number is not fixed.
  */
-const WAIT_MS = { min: 100, max: 600, perSample: 2, perMildSample: 100 };
+const TRIAL = { afterMs: 15_000, afterMsMax: 240_000, forMs: 5_000, connectionsMax: 32 };
+/**
+ * How long an overloaded node lets requests wait. This grows while few are refused, as at the end of a surge, when a
+ * longer queue may hold them all.
+ */
+const WAIT_MS = { min: 100, max: 600, step: 100 };
 const MILD_REFUSED_SHARE = 0.2;
 
 /** The state of the process at an update. */
@@ -50,6 +54,9 @@ type Exit = "finished" | "abandoned" | "other";
 export class OverloadDetector {
   #isOverloaded = false;
   #waitMs = WAIT_MS.min;
+  /** The last sign of a surge, other than a refusal. */
+  #provenAt: Instant = -Infinity;
+  #trial: (Reading & { readonly afterMs: number }) | undefined;
   #confirmedAt: Instant = -Infinity;
   #sampledAt: Instant = -Infinity;
   #samplesBehind = 0;
@@ -95,8 +102,27 @@ export class OverloadDetector {
     const { at: now } = reading;
     this.#readings = [...this.#readings.filter(({ at }) => now - at <= FLOOD.withinMs), reading];
     const isBehind = now - this.#sampledAt >= SAMPLE_MS && this.#endSample(reading);
-    if (isBehind || (isFlood(this.#readings) && !this.#mayBeBurst(now))) this.#confirmedAt = now;
+    const isFlooded = isFlood(this.#readings) && !this.#mayBeBurst(now);
+    if (isBehind || isFlooded || this.#failsTrial(reading)) {
+      this.#confirmedAt = now;
+      this.#provenAt = now;
+    } else if (this.#isOverloaded && now - this.#provenAt >= this.#trialAfterMs(now)) {
+      this.#trial = { ...reading, afterMs: this.#trialAfterMs(now) };
+      this.#confirmedAt = -Infinity;
+    }
     this.#isOverloaded = now - this.#confirmedAt < CALM_MS;
+  }
+
+  #failsTrial({ at, connections }: Reading): boolean {
+    const trial = this.#trial;
+    if (trial === undefined || at - trial.at > TRIAL.forMs) return false;
+    return connections > trial.connections + TRIAL.connectionsMax;
+  }
+
+  #trialAfterMs(now: Instant): number {
+    const trial = this.#trial;
+    const isRecent = trial !== undefined && now - trial.at < 3 * trial.afterMs;
+    return isRecent ? Math.min(TRIAL.afterMsMax, 2 * trial.afterMs) : TRIAL.afterMs;
   }
 
   /** @returns whether the node has been falling behind for too long */
@@ -108,9 +134,9 @@ export class OverloadDetector {
     this.#sampledAt = now;
     if (this.#isOverloaded && refused > 0) this.#confirmedAt = now;
     if (returned > tolerated) this.#returnedAt = now;
-    const isMild = refused < finished * MILD_REFUSED_SHARE;
-    const longerMs = this.#waitMs + (isMild ? WAIT_MS.perMildSample : WAIT_MS.perSample);
-    this.#waitMs = this.#isOverloaded && !isGivenUp ? Math.min(WAIT_MS.max, longerMs) : WAIT_MS.min;
+    const stepMs = refused < finished * MILD_REFUSED_SHARE ? WAIT_MS.step : -WAIT_MS.step / 2;
+    const waitMs = Math.max(WAIT_MS.min, Math.min(WAIT_MS.max, this.#waitMs + stepMs));
+    this.#waitMs = this.#isOverloaded && !isGivenUp ? waitMs : WAIT_MS.min;
     if (delayMs < STANDING_MS) {
       this.#record = this.#present;
       this.#samplesBehind = 0;

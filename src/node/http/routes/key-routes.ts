@@ -57,6 +57,7 @@ import {
 } from "../../../core/key-operations.ts";
 import type { RequestKind } from "../overload/load-shedder.ts";
 import { UNCOUNTED_BYTES_MAX } from "../request/client-bytes.ts";
+import { slotOf } from "../overload/key-contention.ts";
 import { countRefused } from "../overload/refusals.ts";
 import type { RouteModules } from "./route.ts";
 import { leaseFlagOf } from "../../../core/version/strong/lease.ts";
@@ -92,7 +93,10 @@ export function handleKey(exchange: Exchange, modules: RouteModules): Promise<vo
   exchange.access.charge(1, allowance);
   modules.diagnostics.hotKeys.count(bucket, key, isWrite ? "writes" : "reads");
   const kind = isWrite ? kindOf(allowance, 0) : "read";
-  if (modules.shedder.isRefusing(kind, exchange) && mayRefuseUnparsed(exchange, target)) {
+  if (
+    modules.shedder.isRefusing(kind, exchange, [slotOf(target)]) &&
+    mayRefuseUnparsed(exchange, target)
+  ) {
     countRefused(method === "DELETE" ? "delete" : isWrite ? "write" : "read", bucket, modules);
     return modules.shedder.refuse(kind, (error) => exchange.fail(error, modules.telemetry));
   }
@@ -154,6 +158,7 @@ async function getKey(exchange: Exchange, target: KeyTarget, modules: RouteModul
     : await shedder.run(exchange, {
         kind: "read",
         keys: 1,
+        slots: [slotOf(target)],
         timeoutMs,
         start: (leftMs) => operations.read(withTimeout(requested, leftMs)),
         onRefused: () => countRefused("read", bucket, modules),
@@ -363,6 +368,7 @@ function write(
   return modules.shedder.run(exchange, {
     kind: kindOf(allowanceOf(exchange.request), content?.value.length ?? 0),
     keys: 1,
+    slots: [slotOf(requested)],
     timeoutMs,
     start: (leftMs) => startWrite(exchange, withTimeout(requested, leftMs), modules),
     onRefused: () => countRefused(labelOfWrite(content, update), bucket, modules),

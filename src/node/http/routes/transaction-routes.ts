@@ -19,6 +19,7 @@ import { splitTarget } from "../request/target.ts";
 import { parseKeys, parseOperations } from "../request/transaction-items.ts";
 import { batchBody } from "../response/batch-body.ts";
 import { REPLAYED_HEADER } from "../response/replayed-header.ts";
+import { slotOf } from "../overload/key-contention.ts";
 import { countRefused } from "../overload/refusals.ts";
 import type { RouteModules } from "./route.ts";
 
@@ -49,6 +50,7 @@ export async function handleTransaction(exchange: Exchange, modules: RouteModule
     .run(exchange, {
       kind: "transaction",
       keys: operations.length,
+      slots: operations.map(slotOf),
       timeoutMs,
       start,
       isRetry: attempt > 1,

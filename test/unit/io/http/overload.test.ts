@@ -31,8 +31,15 @@ test.each<[kind: string, op: string, path: string, init: RequestInit]>([
 ])("a refused %s (%s) gets 429 and keeps its connection", async (kind, op, path, init) => {
   const { send, telemetry } = await overloadedNode();
   const response = await send(path, init);
-  expect(await problemOf(response)).toMatchObject({ status: 429, code: "overloaded", outcome: "not-applied" });
-  expect(Object.fromEntries(response.headers)).toMatchObject({ "retry-after": "1", connection: "keep-alive" });
+  expect(await problemOf(response)).toMatchObject({
+    status: 429,
+    code: "overloaded",
+    outcome: "not-applied",
+  });
+  expect(Object.fromEntries(response.headers)).toMatchObject({
+    "retry-after": "1",
+    connection: "keep-alive",
+  });
   expect(telemetry.count("shedRequests", kind)).toBe(1);
   expect(telemetry.count("requests", op, "unknown", "overloaded")).toBe(1);
 });
@@ -42,10 +49,16 @@ test.each<[path: string, init: RequestInit]>([
   ["/v1/batch", post({ operations: [{ ...put, writeId: "write-one", attempt: 2 }] })],
 ])("the outcome of a refused retry of %s is unknown", async (path, init) => {
   const { send } = await overloadedNode();
-  expect(await problemOf(await send(path, init))).toMatchObject({ status: 429, outcome: "unknown" });
+  expect(await problemOf(await send(path, init))).toMatchObject({
+    status: 429,
+    outcome: "unknown",
+  });
 });
 
-test.each(["/livez", "/readyz", "/metrics", "/v1/cluster"])("%s is served in overload", async (path) => {
-  const { send } = await overloadedNode();
-  expect((await send(path)).status).toBe(200);
-});
+test.each(["/livez", "/readyz", "/metrics", "/v1/cluster"])(
+  "%s is served in overload",
+  async (path) => {
+    const { send } = await overloadedNode();
+    expect((await send(path)).status).toBe(200);
+  },
+);

@@ -36,6 +36,13 @@ describe("callers that do not wait for each other", () => {
     },
   );
 
+  test("are served in time during the trials of a long surge", async () => {
+    const node = new ModelNode({ perSecond: 200 });
+    const calls = await node.run(node.openLoop(600, 60, { patienceMs: 3_000 }));
+    expect(resultsOf(calls)).toEqual(["ok", "refused"]);
+    expect(succeeded(calls, 10, 60).length).toBeGreaterThan(0.95 * 200 * 50);
+  });
+
   test("are refused within 700 ms if they open 2,000 connections a second", async () => {
     const node = new ModelNode({ perSecond: 2_000 });
     expect(resultsOf(await node.run(node.openLoop(4_000, 0.7)))).toContain("refused");
@@ -86,7 +93,7 @@ describe("slow is not refused", () => {
 
   test("waiting callers that ignore Retry-After do not keep a node overloaded after a surge", async () => {
     const node = new ModelNode({ perSecond: 200 });
-    const [calls] = await node.run(Promise.all([node.closedLoop(90, 30), node.openLoop(600, 3)]));
+    const [calls] = await node.run(Promise.all([node.closedLoop(300, 30), node.openLoop(600, 3)]));
     expect(resultsOf(calls)).toContain("refused");
     expect(resultsOf(calls.slice(-500))).toEqual(["ok"]);
   });
@@ -97,6 +104,15 @@ describe("slow is not refused", () => {
     const calls = await node.run(node.openLoop(1_000, 6));
     expect(resultsOf(calls)).toEqual(["ok"]);
     expect(slowestMs(succeeded(calls, 4, 6))).toBeLessThan(550);
+  });
+
+  test("300 callers on one key do not delay the writes of other keys", async () => {
+    const node = new ModelNode({ perSecond: 1_000 });
+    const [crowd, others] = await node.run(
+      Promise.all([node.closedLoop(300, 5, { isForHotKey: true }), node.openLoop(10, 5)]),
+    );
+    expect(resultsOf([...crowd, ...others])).toEqual(["ok"]);
+    expect(slowestMs(others)).toBeLessThan(10);
   });
 
   test("500 writes that wait for a lock do not keep another write waiting with them", async () => {
@@ -122,12 +138,18 @@ test("all TLS handshakes begin, except in overload", async () => {
   const connect = async (): Promise<number> => {
     const ends = Array.from(
       { length: 200 },
-      () =>
+      (_, nth) =>
         new Promise<boolean>((resolve) =>
-          node.shedder.queueHandshake({ begin: () => resolve(true), close: () => resolve(false) }),
+          node.shedder.queueHandshake({
+            address: nth === 199 ? "probe" : "service",
+            begin: () => resolve(true),
+            close: () => resolve(false),
+          }),
         ),
     );
-    return (await node.run(Promise.all(ends))).filter(Boolean).length;
+    const begun = await node.run(Promise.all(ends));
+    expect(begun.at(-1), "the probe").toBe(true);
+    return begun.filter(Boolean).length;
   };
   expect(await connect()).toBe(200);
   await node.run(node.openLoop(1_000, 3));

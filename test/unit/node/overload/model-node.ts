@@ -13,6 +13,8 @@ export interface CallOptions {
   readonly patienceMs?: number;
   /** The request waits this long for a lock, and uses no capacity. */
   readonly blockedMs?: number;
+  /** Requests for the hot key take turns, 10 ms each. */
+  readonly isForHotKey?: boolean;
   readonly neverReuses?: boolean;
 }
 
@@ -33,6 +35,7 @@ export class ModelNode {
   readonly #costMs: number;
   readonly #latencyMs: number;
   #freeAt = 0;
+  #hotKeyFreeAt = 0;
   #connections = 0;
   #freeConnections = 0;
 
@@ -81,11 +84,16 @@ export class ModelNode {
     };
     const start = (leftMs: number | undefined): Promise<void> => {
       Object.assign(call, { startedAt: clock.now(), leftMs });
+      if (options.isForHotKey === true) {
+        this.#hotKeyFreeAt = Math.max(this.#hotKeyFreeAt, clock.now()) + 10;
+        return sleep(clock, this.#hotKeyFreeAt - clock.now());
+      }
       if (blockedMs === undefined) this.stall(this.#costMs);
       return sleep(clock, blockedMs ?? this.#freeAt - clock.now() + this.#latencyMs);
     };
+    const slots = options.isForHotKey === true ? [1] : [];
     call.result = await this.shedder
-      .run(requester, { kind, keys: 1, timeoutMs, start, onRefused: () => {} })
+      .run(requester, { kind, keys: 1, slots, timeoutMs, start, onRefused: () => {} })
       .then(
         () => (requester.isAbandoned ? "late" : "ok"),
         () => "refused",
