@@ -57,13 +57,14 @@ export async function commit(
   return { ...value, attempts };
 }
 
-/** A node commits on a counter if there is one, and otherwise prefers a written key whose proposer it is. */
+/** A node commits on a counter if there is one, and otherwise prefers a key that was read, or whose proposer it is. */
 function likelyPrimaries(operations: readonly Operation[]): readonly Operation[] {
   const written = operations.filter(({ write }) => write !== undefined);
   const counters = written.filter(
     ({ check, write }) => write?.op === "increment" && check === undefined,
   );
-  return counters.length > 0 ? counters : written.slice(0, 1);
+  const read = written.filter(({ check }) => typeof check?.etag === "string");
+  return counters.length > 0 ? counters : [...read, ...written].slice(0, 1);
 }
 
 export async function readAtomically(

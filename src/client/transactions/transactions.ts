@@ -121,7 +121,7 @@ export class Transactions {
     { roundsMax = ROUNDS_MAX, ...limits }: Limits & Pick<TransactOptions, "roundsMax">,
     last: LastRequest,
   ): Promise<PromiseSettledResult<T>> {
-    const { now } = this.#modules;
+    const { now, sleep } = this.#modules;
     const [what, backoff] = ["transaction", this.#backoff] as const;
     const runRound = (deadline: Deadline) => this.#runRound(work, { ...limits, ...deadline }, last);
     const first = newDeadline(limits.timeoutMs, now);
@@ -131,11 +131,13 @@ export class Transactions {
       return ended;
     } catch (error) {
       if (!isOvertaken(error)) throw error;
-      const spent = { rounds: 1, ms: limits.timeoutMs - first.leftMs() };
-      if (roundsMax <= 1) throw contention(error, { what, ...spent });
+      const leftMs = Math.max(0, first.leftMs());
+      const tookMs = limits.timeoutMs - leftMs;
+      if (roundsMax <= 1) throw contention(error, { what, rounds: 1, ms: tookMs });
       if (backoff.isFree || this.#contended.size > CONTENDED_KEYS_MAX) this.#contended.clear();
       for (const { path } of last.keys) this.#contended.add(path);
-      backoff.lose({ round: 1, tookMs: spent.ms });
+      await sleep(backoff.lose({ tookMs, lostMs: tookMs, leftMs }), limits.signal);
+      const spent = { rounds: 1, ms: limits.timeoutMs - first.leftMs() };
       const changed = last.keys[error.data.index ?? 0]?.path ?? "";
       const rounds = { ...limits, what, roundsMax, spent };
       return this.#retrying.run(changed, { ...limits, access: "write" }, () =>
@@ -199,6 +201,7 @@ export class Transactions {
     if (ended.status === "rejected" && failure !== undefined && ended.reason === failure.error)
       throw failure.error;
     const all = ended.status === "rejected" ? checks : operations.withChecks(checks);
+    if (leftMs() <= 0) throw new KvError("write-unavailable", OUT_OF_TIME);
     try {
       await send(all);
     } catch (error) {

@@ -5,10 +5,16 @@ import type { ContentionBackoff } from "./contention-backoff.ts";
 
 /** High, so that the timeout normally ends the rounds first. */
 export const ROUNDS_MAX = 100;
+/**
+ * After a conflict, no write is sent in this last share of the timeout. The deadline could cut it short, and turn a
+ * loser's `not-applied` into `unknown`.
+ */
+const WRITE_SHARE = 0.2;
 
 /** The deadline that all calls of all rounds share. It starts with the first request. */
 export interface Deadline {
   readonly sharedStart: SharedStart;
+  /** The time that is left to read and to compute the write. */
   readonly leftMs: () => number;
 }
 
@@ -36,28 +42,34 @@ export async function retryConflicts<T>(
   { now, sleep, backoff }: ClientModules & { readonly backoff: ContentionBackoff },
 ): Promise<T> {
   const deadline = newDeadline(timeoutMs, now, spent?.ms);
-  const { leftMs } = deadline;
+  const { sharedStart } = deadline;
   let lostAt = spent === undefined ? -Infinity : now();
+  let lostMs = 0;
+  const leftMs = () => deadline.leftMs() - (lostAt === -Infinity ? 0 : timeoutMs * WRITE_SHARE);
   for (let round = 1 + (spent?.rounds ?? 0); ; round++) {
     const begunAt = now();
     try {
-      const result = await runRound(deadline);
+      const result = await runRound({ sharedStart, leftMs });
       backoff.win(now());
       return result;
     } catch (error) {
       const isLost = isOvertaken(error);
+      if (isLost && error.code === "condition-unmet") lostAt = now();
       // Timers may end a millisecond early.
       const isOutOfTime = leftMs() <= 1;
       if (isLost && !isOutOfTime && round < roundsMax) {
-        if (error.code === "condition-unmet") lostAt = now();
-        const pauseMs = backoff.lose({ round, tookMs: now() - begunAt });
-        // Pause for at most half of the remaining time.
-        await sleep(Math.min(pauseMs, leftMs() / 2), signal);
+        const tookMs = now() - begunAt;
+        lostMs = lostMs / 2 + tookMs;
+        await sleep(backoff.lose({ tookMs, lostMs, leftMs: leftMs() }), signal);
         continue;
       }
       const wasBusy = isOutOfTime && isUnwritten(error) && now() - lostAt < timeoutMs / 2;
       if (hasCode(error, "condition-unmet") ? isLost : wasBusy) {
-        throw contention(error as KvError, { what, rounds: round, ms: timeoutMs - leftMs() });
+        throw contention(error as KvError, {
+          what,
+          rounds: round,
+          ms: timeoutMs - deadline.leftMs(),
+        });
       }
       throw error;
     }

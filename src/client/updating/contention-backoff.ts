@@ -3,13 +3,17 @@ const GROWTH = 1.5;
 /** The factor by which the gap shrinks after a successful update. */
 const DECAY = 0.75;
 const GAP_MS_MAX = 1_000;
+/** A loser pauses for up to this multiple of the time that it has lately lost. */
+const SPREAD = 3.5;
+const PAUSE_MS_MAX = 2_000;
 
 /**
  * Reduces contention between clients that update the same key. Of several concurrent writers only one succeeds, so each
  * client leaves a gap between its updates. The gap grows when it loses a round and shrinks when it succeeds.
  *
- * Pauses within one update get shorter with each round, which favours the client that has waited longest. Exponential
- * backoff would favour the one that has just succeeded.
+ * The pause within an update follows how long its lost rounds took. A crowd that keeps the nodes busy makes them slow,
+ * and so spreads out until they are quick again. Exponential backoff would favour the newest client, and leave the key
+ * idle at the end.
  */
 export class ContentionBackoff {
   #gapMs = 0;
@@ -31,10 +35,13 @@ export class ContentionBackoff {
     return Math.max(0, this.#gapMs * (0.5 + this.#random()) - (now - this.#wonAt));
   }
 
-  /** @returns the pause before the next round */
-  lose({ round, tookMs }: { readonly round: number; readonly tookMs: number }): number {
+  /**
+   * @param lostMs the time of the update's lost rounds, of which each counts half as much as the next
+   * @returns the pause before the next round
+   */
+  lose({ tookMs, lostMs, leftMs }: Record<"tookMs" | "lostMs" | "leftMs", number>): number {
     this.#gapMs = Math.min(GAP_MS_MAX, this.#gapMs + GROWTH * tookMs);
-    return this.#random() * (tookMs + this.#gapMs / 2 / round ** DECAY);
+    return this.#random() * Math.min(SPREAD * lostMs, leftMs / 2, PAUSE_MS_MAX);
   }
 
   win(now: number): void {

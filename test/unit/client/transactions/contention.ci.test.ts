@@ -12,16 +12,22 @@ import { parseOperations } from "../../../../src/node/http/request/transaction-i
 import { batchBody } from "../../../../src/node/http/response/batch-body.ts";
 import type { Operations } from "../../../../src/ports/operations.ts";
 import type { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+import { timeOf } from "../../coordinator/transactions/load.ts";
 import { openStrong, readAll } from "../../coordinator/transactions/support.ts";
 
 const ACCOUNTS = Array.from({ length: 10 }, (_, at) => `account${at}`);
 
 async function respond(node: Operations, { target, body }: Call<unknown>, timeoutMs: number) {
-  const { operations } = JSON.parse(utf8Text(body as Uint8Array) ?? "");
-  if (target === "/v1/batch") {
+  const { keys, operations = keys.map((key: object) => ({ op: "get", ...key })) } = JSON.parse(
+    utf8Text(body as Uint8Array) ?? "",
+  );
+  if (target !== "/v1/transaction") {
     const parser = new BatchItemParser({ writeId: undefined, attempt: undefined }, {});
     const items = operations.map((item: unknown, at: number) => parser.parse(item, at));
-    return { status: 207, body: await batchBody(await node.batch({ items, timeoutMs }), "") };
+    return {
+      status: keys ? 200 : 207,
+      body: await batchBody(await node.batch({ items, timeoutMs }), ""),
+    };
   }
   const request = { attempt: 1, timeoutMs, writeId: undefined };
   const { writeId } = await node.transact({ ...request, operations: parseOperations(operations) });
@@ -74,4 +80,36 @@ test("32 clients that transfer between 10 accounts all succeed within the defaul
   expect(rounds).toBeLessThan(450);
   const balances = await cluster.run(readAll(cluster.node(1), ACCOUNTS));
   expect(balances.reduce((sum, text) => sum + Number(text ?? 0), 0)).toBe(0);
+});
+
+/** A shop whose buyers each have a client, read the stock, and write it with an order. */
+async function openShop(latencyMs: number) {
+  const cluster = await openStrong({ latencyMs });
+  await cluster.run(cluster.node(1).put("stock", "1000"));
+  const counts = { buyers: 0, rounds: 0 };
+  const buy = (): Promise<void> => {
+    const number = counts.buyers++;
+    return connect(cluster, cluster.node(1 + (number % 3)).operations).transact(async (tx) => {
+      counts.rounds += 1;
+      tx.put("stock", `${Number((await tx.get("stock")).text()) - 1}`).put(`order/${number}`, "1");
+    }, {});
+  };
+  return { cluster, counts, buy };
+}
+
+test("50 buyers of one key are served at two thirds of the rate of taking turns, in under 10 rounds each", async () => {
+  const { cluster, counts, buy } = await openShop(1);
+  let inTurnMs = 0;
+  for (let left = 6; left > 0; left--) inTurnMs += (await timeOf(cluster, buy())) / 6;
+  const crowdMs = await timeOf(cluster, Promise.all(Array.from({ length: 50 }, buy)));
+  expect(crowdMs / 50).toBeLessThan(1.5 * inTurnMs);
+  expect(counts.rounds).toBeLessThan(500);
+});
+
+test("the buyers whom a key cannot serve within their timeout get contention, and have bought nothing", async () => {
+  const { cluster, buy } = await openShop(20);
+  const ends = await cluster.run(Promise.allSettled(Array.from({ length: 40 }, buy)));
+  const codes = ends.flatMap((end) => (end.status === "rejected" ? [end.reason.code] : []));
+  expect(new Set(codes)).toEqual(new Set(["contention"]));
+  expect(await cluster.run(readAll(cluster.node(1), ["stock"]))).toEqual([`${960 + codes.length}`]);
 });
