@@ -15,6 +15,7 @@ export interface Waiter {
   readonly beganAtMs: number;
   readonly wounds: boolean;
   readonly writes: boolean;
+  readonly isOptimistic: boolean;
   /** Set while it sleeps. */
   wake?: (() => void) | undefined;
   /** Set once it has left, but is expected back. Until this timer fires, its place still holds back shared locks. */
@@ -68,19 +69,27 @@ export class IntentQueue {
     return false;
   }
 
-  /** Wakes the waiters that can proceed. */
+  /**
+   * Wakes the waiters that can proceed. Optimistic ones wake together, and share a round: the last commit has outdated
+   * most of their checks, and rejecting them one by one would keep the key from the one that can win.
+   */
   wake(): void {
     const ahead: Obstacle[] = [];
     // If one waiter cannot proceed, neither can a later one with the same claim.
     const stopped = new Set<Claim>();
     const skipsTickets = isAtTicketLimit(this.state.intents);
+    let isCrowd = false;
     for (const waiter of this.#waiters) {
-      const { claim, wake } = waiter;
+      const { claim, isOptimistic, wake } = waiter;
       if (skipsTickets && claim === "ticket") continue;
+      isCrowd &&= isOptimistic;
       if (wake !== undefined && !stopped.has(claim)) {
-        const isHeldBack = ahead.some((it) => holdsBack(it, claim));
+        const isHeldBack = !isCrowd && ahead.some((it) => holdsBack(it, claim));
         if (isHeldBack || blockersOf(claim, this.state).length > 0) stopped.add(claim);
-        else wake();
+        else {
+          wake();
+          isCrowd = isOptimistic;
+        }
       }
       if (!ahead.includes(obstacleOf(waiter))) ahead.push(obstacleOf(waiter));
     }

@@ -1,9 +1,16 @@
 import type { SequencerRequest, SequencerResponse } from "../../core/messages/sequencer.ts";
-import { attemptOfStep, claimOf, waitsForIntents } from "../../core/messages/transaction-step.ts";
+import {
+  attemptOfStep,
+  claimOf,
+  isOptimistic,
+  waitsForIntents,
+} from "../../core/messages/transaction-step.ts";
 import {
   keyTextOf,
   mayWound,
   PATIENCE_MS_MAX,
+  PATIENCE_MS_MIN,
+  patienceFor,
   type Intent,
   type KeyText,
 } from "../../core/version/strong/intent.ts";
@@ -47,6 +54,8 @@ export class IntentQueues {
   readonly #queues = new Map<KeyText, IntentQueue>();
   /** By the intent's id and key. */
   readonly #resolving = new Set<string>();
+  /** The slowest recent proposal of a step on this node. */
+  #slowest = { ms: 0, until: -Infinity };
 
   constructor(modules: StepModules) {
     this.#modules = modules;
@@ -56,9 +65,13 @@ export class IntentQueues {
   async runStep(
     request: SequencerRequest,
     deadline: Deadline,
-    run: () => Promise<SequencerResponse>,
+    propose: () => Promise<SequencerResponse>,
   ): Promise<SequencerResponse> {
     const { key, step } = request;
+    const run = async (): Promise<SequencerResponse> => {
+      const begunAt = this.#modules.clock.now();
+      return this.#timed(await propose(), begunAt);
+    };
     if (step?.kind === "lock") {
       const queue = this.#queues.get(keyTextOf(key));
       // A repeated lock must not queue behind those that wait for its own intent. The id on a primary has a suffix.
@@ -76,6 +89,14 @@ export class IntentQueues {
     }
     this.noteServed(request, response);
     return this.#withHint(request, response.kind === "locked" ? BUSY : response);
+  }
+
+  #timed(response: SequencerResponse, begunAt: number): SequencerResponse {
+    if (response.kind !== "step" || !response.result.isApplied) return response;
+    const now = this.#modules.clock.now();
+    if (now - begunAt >= this.#slowest.ms || now >= this.#slowest.until)
+      this.#slowest = { ms: now - begunAt, until: now + PATIENCE_MS_MAX };
+    return response;
   }
 
   /** Tells a shared lock that has failed whether only other checks were in its way. */
@@ -156,6 +177,7 @@ export class IntentQueues {
       beganAtMs: lock?.waitsSinceMs ?? Infinity,
       wounds: lock?.wounds === true,
       writes: lock?.writes !== false,
+      isOptimistic: isOptimistic(lock),
     };
   }
 
@@ -192,11 +214,14 @@ export class IntentQueues {
     const isHeldBack = queue.isHeldBack(waiter);
     if (isHeldBack && !waiter.wounds) return;
     const wallMs = this.#modules.clock.wallMs();
+    // The holder may have chosen its patience before the cluster slowed down.
+    const { ms, until } = this.#slowest;
+    const graceMs = this.#modules.clock.now() < until ? patienceFor(ms) - PATIENCE_MS_MIN : 0;
     // Behind a writer, a shared lock in effect waits for the other readers too, and one of them may be waiting for it.
     for (const intent of blockersOf(isHeldBack ? "exclusive" : waiter.claim, queue.state)) {
       const leftMs = intent.overdueAtMs - wallMs;
       // No intent is given more than `PATIENCE_MS_MAX`. If more is left, the clocks were set back.
-      const isOverdue = leftMs <= 0 || leftMs > PATIENCE_MS_MAX;
+      const isOverdue = leftMs + graceMs <= 0 || leftMs > PATIENCE_MS_MAX;
       if (isOverdue || (waiter.wounds && mayWound(waiter.name, intent.id)))
         this.#resolve(key, intent);
     }

@@ -1,6 +1,7 @@
 import { assert } from "../../core/assert.ts";
 import { TurnoverMap } from "../../core/limits/turnover-map.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
+import { reserveWriteOf } from "../../core/usage/reserve-writes.ts";
 import { RECENT_MAX } from "../../core/version/recent-writes.ts";
 import type { Caller } from "../engine/caller.ts";
 import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
@@ -9,7 +10,12 @@ import type { BatchModules, OperationBatch } from "./operation-batch.ts";
 import type { Proposer } from "./proposer.ts";
 import { WriteBatch } from "./write-batch.ts";
 import { StepBatch } from "./steps/step-batch.ts";
-import { addsWriteId, attemptOfStep, claimOf } from "../../core/messages/transaction-step.ts";
+import {
+  addsWriteId,
+  attemptOfStep,
+  claimOf,
+  isOptimistic,
+} from "../../core/messages/transaction-step.ts";
 import { INTENTS_MAX } from "../../core/version/strong/intent-list.ts";
 
 /**
@@ -66,8 +72,8 @@ export class Combiner {
   readonly #openIncrements = new TurnoverMap<string, Group>();
   readonly #openOthers = new TurnoverMap<string, Group>();
   readonly #openSteps = new TurnoverMap<string, Group>();
-  /** Apart from the other steps, because a full disk refuses tickets, but must accept releases. */
-  readonly #openTickets = new TurnoverMap<string, Group>();
+  /** Apart from the other steps, because a full disk refuses tickets and staged writes, but must accept releases. */
+  readonly #openClaims = new TurnoverMap<string, Group>();
   /** The groups that have their lock. They stay open until the running code returns, for the rest of a batch. */
   #ready: Group[] = [];
 
@@ -196,7 +202,7 @@ export class Combiner {
 
   #openGroupsFor(plan: SequencerPlan): TurnoverMap<string, Group> {
     if (plan.step !== undefined)
-      return plan.action === "write" ? this.#openTickets : this.#openSteps;
+      return plan.action === "write" ? this.#openClaims : this.#openSteps;
     return isIncrement(plan) ? this.#openIncrements : this.#openOthers;
   }
 
@@ -226,11 +232,13 @@ function release(group: Group): void {
 
 /**
  * Repairs are never combined. Nor is a conditional increment: its response reports the register, which other increments
- * in the proposal would change. Nor is an exclusive lock, whose write a replica may refuse along with its whole group.
+ * in the proposal would change. Nor is an exclusive lock, which would only block the rest of its group, unless it is
+ * optimistic and so may well be rejected. A delete stays alone even then, or a full disk would refuse it with the others.
  */
 function isCombinable(plan: SequencerPlan): boolean {
   const { action, step, sharesIntents = false } = plan;
   if (action === "repair") return false;
+  if (isOptimistic(step)) return sharesIntents && reserveWriteOf(plan) === undefined;
   if (step !== undefined)
     return sharesIntents && step.kind !== "reject" && claimOf(step, sharesIntents) !== "exclusive";
   return plan.condition === undefined || !isIncrement(plan);

@@ -46,6 +46,8 @@ import type { Strategy } from "./strategy.ts";
 /** A first attempt waits out of lock order for as long as this many of its steps take. Holders need about three. */
 const OUT_OF_ORDER_STEPS = 4;
 const OUT_OF_ORDER_MS_MIN = 10;
+/** The commit and the releases each take a forward, a wait behind another proposal, and their own. */
+const FINISHING_STEPS = 6;
 
 interface AttemptOptions {
   /** Unique among all attempts of all nodes. */
@@ -76,6 +78,8 @@ export class Attempt {
   readonly passed = new Set<Participant>();
   /** How long the last release took. It waits for no lock, so it shows how slow the slowest key is by itself. */
   releaseMs: number;
+  /** How long its commit step took, unless that may have waited for a lock. */
+  commitMs: number | undefined;
   readonly #plan: TransactionPlan;
   readonly #modules: AttemptModules;
   readonly #patienceMs: number;
@@ -126,12 +130,21 @@ export class Attempt {
       // Fault injection in simulations: a slow coordinator, which uses up most of its time while it holds the locks.
       if (buggify("pause-before-commit"))
         await sleep(clock, Math.max(0, (this.#plan.locksUntil - clock.now()) * 0.9));
+      if (this.#isTooLateToCommit()) throw outOfTime();
       return await this.#commit();
     } finally {
       if (!this.mayHaveCommitted) await this.#release([...this.#possiblyLocked]);
       const preparing = this.#preparing;
       if (preparing !== undefined) await admission.runInBackground(() => preparing);
     }
+  }
+
+  /** A commit that the deadline cuts short has an unknown outcome, whereas an abort is certain. */
+  #isTooLateToCommit(): boolean {
+    const { anchor, locksUntil, participants, until } = this.#plan;
+    const now = this.#modules.clock.now();
+    if (now < locksUntil || anchor === undefined || participants.length === 1) return false;
+    return until - now < FINISHING_STEPS * this.#fastestLockMs;
   }
 
   /** @returns undefined if all keys are locked */
@@ -277,9 +290,11 @@ export class Attempt {
     const secondaries = others.flatMap((one) => (one.write ? [keyTextOf(one.key)] : []));
     this.mayHaveCommitted = true;
     const step = { kind: "commit", id, timestamp: this.#timestamp, secondaries } as const;
+    const sentAt = modules.clock.now();
     const result = await (claim === "ticket"
       ? this.#redeem(step)
       : runStep({ key: primary.key, step }, plan, modules));
+    if (claim !== "ticket") this.commitMs = modules.clock.now() - sentAt;
     const record = commitRecordOf(id, result.intent);
     // Only written secondaries need a commit record. Without any, none is stored, and `isApplied` is the only proof.
     if (record === undefined && !result.isApplied) {
@@ -347,4 +362,9 @@ export class Attempt {
     );
     this.releaseMs = this.#modules.clock.now() - sentAt;
   }
+}
+
+export function outOfTime(): KvError {
+  const detail = "the transaction timed out while it waited for its keys; retry";
+  return new KvError("overloaded", detail);
 }

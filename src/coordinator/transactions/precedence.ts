@@ -1,4 +1,5 @@
 import { bucketOfRecordKey, keyOfRecordKey } from "../../core/record-key.ts";
+import { asRegister } from "../../core/version/record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Batches } from "../batching/batches.ts";
 import { leaveToRecovery } from "../intents/resolve.ts";
@@ -35,19 +36,10 @@ export async function precedingRejection(
 /** The first of these operations that fails now, by plain reads. A key that cannot be read is skipped. */
 export async function currentRejection(
   operations: readonly Participant[],
-  { span, until }: TransactionPlan,
-  { batches, clock }: PrecedenceModules,
+  plan: TransactionPlan,
+  modules: PrecedenceModules,
 ): Promise<Rejected | undefined> {
-  const items = operations.map(({ key }) => ({
-    kind: "read" as const,
-    bucket: bucketOfRecordKey(key),
-    key: keyOfRecordKey(key),
-    r: undefined,
-    span,
-  }));
-  // The other half is for the anchor.
-  const timeoutMs = Math.max(1, (until - clock.now()) / 2);
-  const reads = await batches.run({ items, timeoutMs }).catch(leaveToRecovery);
+  const reads = await readKeys(operations, plan, modules);
   for (const [at, { index, condition, write }] of operations.entries()) {
     const read = reads?.[at];
     if (read?.kind !== "read") continue;
@@ -57,6 +49,33 @@ export async function currentRejection(
     if (rejection !== undefined) return { kind: "rejected", index, rejection };
   }
   return undefined;
+}
+
+/** Whether a read finds the key without a version, a tombstone or an intent. */
+export async function isUnused(
+  participant: Participant,
+  plan: TransactionPlan,
+  modules: PrecedenceModules,
+): Promise<boolean> {
+  const read = (await readKeys([participant], plan, modules))?.[0];
+  return read?.kind === "read" && asRegister(read.result.record)?.isEmpty !== false;
+}
+
+function readKeys(
+  operations: readonly Participant[],
+  { span, until }: TransactionPlan,
+  { batches, clock }: PrecedenceModules,
+): Promise<Awaited<ReturnType<Batches["run"]>> | undefined> {
+  const items = operations.map(({ key }) => ({
+    kind: "read" as const,
+    bucket: bucketOfRecordKey(key),
+    key: keyOfRecordKey(key),
+    r: undefined,
+    span,
+  }));
+  // The other half is for the anchor.
+  const timeoutMs = Math.max(1, (until - clock.now()) / 2);
+  return batches.run({ items, timeoutMs }).catch(leaveToRecovery);
 }
 
 function canFail({ condition, write }: Participant): boolean {

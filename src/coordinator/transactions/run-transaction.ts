@@ -1,23 +1,22 @@
 import { assert } from "../../core/assert.ts";
-import { KvError, type ErrorData } from "../../core/errors.ts";
+import { hasCode, KvError, type ErrorData } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import { REJECTION_REASONS, type Rejection } from "../../core/messages/transaction-step.ts";
-import { mayHideWrite, PATIENCE_MS_MAX } from "../../core/version/strong/intent.ts";
-import { Attempt, type AttemptModules } from "./attempt.ts";
+import { mayHideWrite, PATIENCE_MS_MAX, patienceFor } from "../../core/version/strong/intent.ts";
+import { Attempt, outOfTime, type AttemptModules } from "./attempt.ts";
 import type { Earlier, Participant, Rejected, TransactionPlan } from "./plan.ts";
-import { currentRejection, precedingRejection, type PrecedenceModules } from "./precedence.ts";
+import {
+  currentRejection,
+  isUnused,
+  precedingRejection,
+  type PrecedenceModules,
+} from "./precedence.ts";
 import type { Setback, Strategies } from "./strategy.ts";
 import { awaitAll, leaveToRecovery, releaseIfEnded } from "../intents/resolve.ts";
 import { runStep, type StepModules } from "../intents/steps.ts";
 import type { ProtocolModules } from "../protocol.ts";
 import { mayBeRetry } from "../retries/attempt-barrier.ts";
-
-/**
- * How long other requests wait for a first attempt's locks before they abort it. This is half of the default timeout,
- * so that a request still has time to finish after it has waited for the locks of a coordinator that failed.
- */
-const PATIENCE_MS = 1_000;
 
 export interface RunModules
   extends AttemptModules, PrecedenceModules, Pick<ProtocolModules, "generateWriteId"> {
@@ -58,14 +57,19 @@ export async function runTransaction(
     plan.anchor?.write !== undefined || plan.participants.every(({ write }) => write === undefined),
     "a transaction that writes remembers its write id on a written key",
   );
+  const { strategies } = modules;
   let mayHaveCommitted = false;
+  /** No attempt of this request can commit from now on. */
+  let isSettled = true;
   let releaseMs = 0;
   const setbacks: Setback[] = [];
   try {
     for (;;) {
-      const strategy = modules.strategies.choose(plan.participants, setbacks);
+      const strategy = strategies.choose(plan.participants, setbacks);
       // A waiter has aborted an attempt as too slow, so ask the waiters for more patience.
-      const patienceMs = setbacks.includes("lost") ? PATIENCE_MS_MAX : PATIENCE_MS;
+      const patienceMs = setbacks.includes("lost")
+        ? PATIENCE_MS_MAX
+        : patienceFor(strategies.commitMs);
       const name = modules.generateWriteId();
       const attempt: Attempt = new Attempt(
         { name, patienceMs, releaseMs, restarts: setbacks.length, strategy },
@@ -77,11 +81,15 @@ export async function runTransaction(
         if (attempt.hasNoEarlierCommit) mayHaveCommitted = false;
         // A transaction without an anchor writes nothing, so its outcome is never in doubt.
         mayHaveCommitted ||= attempt.mayHaveCommitted && plan.anchor !== undefined;
+        isSettled = !attempt.mayHaveCommitted;
+        strategies.commitMs = attempt.commitMs ?? strategies.commitMs;
       });
+      isSettled = true;
       if (end.kind === "committed") return { timestamp: end.timestamp, isRepeated: false };
       if (end.kind === "repeated")
         return await earlierOutcome(await resolveDoubt(end.earlier, plan, modules), plan, modules);
       if (end.kind === "rejected") {
+        strategies.contended = plan.participants.find(({ index }) => index === end.index)?.key;
         const preceding = await precedingRejection(end, attempt.passed, plan, modules);
         const rejected = preceding ?? end;
         // Another attempt may have committed since the anchor was released, and caused what the reads have found.
@@ -95,12 +103,13 @@ export async function runTransaction(
       modules.telemetry.metrics.transactionRestarts.with(end.kind).add();
       if (end.kind === "lost") setbacks.push("lost");
       else setbacks.push(strategy.isMoved === true ? "moved" : end.obstacle);
-      if (modules.clock.now() >= plan.locksUntil) {
-        const detail = "the transaction timed out while other transactions held its keys; retry";
-        throw new KvError("overloaded", detail);
-      }
+      if (modules.clock.now() >= plan.locksUntil) throw outOfTime();
     }
   } catch (error) {
+    // A waiter has ended an attempt, and no later one has reached the anchor, which knows whether that was an abort.
+    if (mayHaveCommitted && isSettled && hasCode(error, "overloaded"))
+      mayHaveCommitted =
+        (await queryAnchor(undefined, plan, modules).catch(leaveToRecovery)) !== "absent";
     throw mayHaveCommitted ? asUnknown(error) : asNotApplied(error);
   }
 }
@@ -144,12 +153,16 @@ async function confirmRejection(
   { index, rejection }: Rejected,
   { hasNoEarlierCommit }: Pick<Attempt, "hasNoEarlierCommit">,
   plan: TransactionPlan,
-  modules: StepModules,
+  modules: RunModules,
 ): Promise<Earlier> {
-  const write = plan.anchor?.write;
-  const isRetry = write !== undefined && mayBeRetry(write);
+  const { anchor } = plan;
+  const isRetry = anchor?.write !== undefined && mayBeRetry(anchor.write);
   // If the anchor has already ruled out an earlier commit, the step is needed only to record a retry's rejection.
-  if (write !== undefined && (isRetry || !hasNoEarlierCommit)) {
+  if (anchor !== undefined && (isRetry || !hasNoEarlierCommit)) {
+    // A commit leaves an intent or a version on a majority of the anchor's replicas. So for a new key, such as an
+    // order, a read proves as much as the step, which would cost each loser of a crowd two fsyncs per replica.
+    const mayBeNew = !isRetry && anchor.condition?.ifMatch === undefined;
+    if (mayBeNew && (await isUnused(anchor, plan, modules))) return "absent";
     const contentHash = isRetry ? hashOfRejection(plan, index, rejection) : undefined;
     return queryAnchor(contentHash, plan, modules);
   }

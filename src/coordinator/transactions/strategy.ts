@@ -1,10 +1,14 @@
 import { assert } from "../../core/assert.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import { FEATURES } from "../../core/releases/features.ts";
+import { compareBytes } from "../../core/encoding/bytes.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import { namesVersion } from "../../core/version/strong/condition.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { StepModules } from "../intents/steps.ts";
 import { proposingOrder } from "../engine/replica-order.ts";
 import type { Obstacle, Participant } from "./plan.ts";
+import { hasDistantQuorum } from "./prepare-ahead.ts";
 
 /** A transaction that writes, and has more keys than this, is wide: locking them one by one would take too long. */
 const NARROW_KEYS_MAX = 16;
@@ -24,7 +28,7 @@ export interface Strategy {
   readonly claim: "wait" | "try" | "ticket";
   /** For the secondaries: try all at once, wait for each in turn, or wait for all at once. */
   readonly order: "parallel" | "sequential" | "wide";
-  /** The primary was chosen because this node is its proposer. */
+  /** The primary was chosen out of lock order: this node is its proposer, or its check is the likeliest to fail. */
   readonly isMoved?: boolean;
 }
 
@@ -38,6 +42,10 @@ type Modules = Pick<StepModules, "clock" | "clusterConfig" | "replicas">;
  * if no other has more replicas: the decision must be as durable as the writes.
  */
 export class Strategies {
+  /** The key on which this node's last rejected transaction failed. */
+  contended: RecordKey | undefined;
+  /** How long this node's last commit step took. */
+  commitMs = 0;
   readonly #modules: Modules;
   #movesFrom: Instant = -Infinity;
 
@@ -77,12 +85,32 @@ export class Strategies {
 
     const isLocal = ({ preferenceList }: Participant): boolean =>
       proposingOrder(replicas, preferenceList)[0] === replicas.self;
-    const mayMove = setbacks.length === 0 && clock.now() >= this.#movesFrom && !isLocal(primary);
+    const mayMove = setbacks.length === 0 && clock.now() >= this.#movesFrom;
+    const doubtful = mayMove ? this.#likeliestToFail(candidates) : undefined;
+    if (doubtful !== undefined)
+      return { primary: doubtful, claim: "wait", order, isMoved: doubtful !== primary };
     // Counters tend to be busy, and the primary is locked for longest.
-    const local = mayMove ? candidates.find((one) => !isIncrement(one) && isLocal(one)) : undefined;
+    const local =
+      mayMove && !isLocal(primary)
+        ? candidates.find((one) => !isIncrement(one) && isLocal(one))
+        : undefined;
     return local === undefined
       ? { primary, claim: "wait", order }
       : { primary: local, claim: "try", order, isMoved: true };
+  }
+
+  /**
+   * A transaction that is rejected on its primary has written nothing, and has nothing to release. Between regions, a
+   * local primary saves too much to give it up without a sign of contention.
+   */
+  #likeliestToFail(candidates: readonly Participant[]): Participant | undefined {
+    const { contended } = this;
+    const checked = candidates.filter(({ condition }) => namesVersion(condition));
+    const isSole = (one: Participant): boolean =>
+      checked.length === 1 && !hasDistantQuorum(one, this.#modules.replicas);
+    return checked.find(
+      (one) => isSole(one) || (contended !== undefined && compareBytes(one.key, contended) === 0),
+    );
   }
 }
 

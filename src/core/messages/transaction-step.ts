@@ -1,6 +1,6 @@
 import type { HlcTimestamp } from "../hlc.ts";
 import type { KnownWrite } from "../version/recent-writes.ts";
-import type { Condition } from "../version/strong/condition.ts";
+import { namesVersion, type Condition } from "../version/strong/condition.ts";
 import { attemptOf, type Intent, type KeyText } from "../version/strong/intent.ts";
 import type { Claim } from "../version/strong/intent-list.ts";
 
@@ -165,6 +165,11 @@ export function claimOf(step: Step | undefined, sharesIntents: boolean): Claim {
   if (step.isTicket === true) return "ticket";
   if (!sharesIntents) return "sole";
   return step.writes || step.primary === undefined ? "exclusive" : "shared";
+}
+
+/** Whether the step locks a key to replace a version that its client has read. Of a crowd of these, one can commit. */
+export function isOptimistic(step: Step | undefined): boolean {
+  return step?.kind === "lock" && step.writes && namesVersion(step.condition);
 }
 
 /** The attempt that a step belongs to, if it names one. */

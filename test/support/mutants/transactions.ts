@@ -159,8 +159,8 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     workload: "transactions",
     checkers: ["strict-serializable"],
     file: RUN,
-    find: "mayBeRetry(write)",
-    replace: "write.isRetry === true",
+    find: "mayBeRetry(anchor.write)",
+    replace: "anchor.write.isRetry === true",
   },
   "replay-without-catching-up": {
     breaks: "a retry is acknowledged while a key still lacks its version",

@@ -15,6 +15,13 @@ export const TRANSACTION_BYTES_MAX = 1024 * 1024;
 
 /** The longest that a transaction can make others wait for a key: the limit on how far ahead `overdueAtMs` is. */
 export const PATIENCE_MS_MAX = 3_000;
+/**
+ * The least: half of the default timeout, so that a request still has time to finish after it has waited for the locks
+ * of a coordinator that failed.
+ */
+export const PATIENCE_MS_MIN = 1_000;
+/** A lock is held for three steps, and a forward doubles the time of each. */
+const PATIENCE_STEPS = 6;
 /** An intent of this age has outlasted several attempts to end it, so `kv status` reports it. */
 export const STUCK_INTENT_MS = 10_000;
 
@@ -74,6 +81,11 @@ export interface CommitRecord extends IntentBase {
   readonly timestamp: HlcTimestamp;
   /** The other keys that it writes. */
   readonly secondaries: readonly KeyText[];
+}
+
+/** How long to wait for a lock while a step takes this long. A slow cluster is no sign of a failed coordinator. */
+export function patienceFor(stepMs: number): number {
+  return Math.min(PATIENCE_MS_MAX, Math.max(PATIENCE_MS_MIN, Math.ceil(PATIENCE_STEPS * stepMs)));
 }
 
 export function keyTextOf(key: RecordKey): KeyText {
