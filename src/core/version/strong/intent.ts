@@ -1,4 +1,4 @@
-import { latin1, latin1Text } from "../../encoding/bytes.ts";
+import { EMPTY_BYTES, latin1, latin1Text } from "../../encoding/bytes.ts";
 import { DecodeError, type ByteReader, type ByteWriter } from "../../encoding/codec.ts";
 import type { HlcTimestamp } from "../../hlc.ts";
 import type { RecordKey } from "../../record-key.ts";
@@ -191,15 +191,18 @@ export function readIntent(
   const overdueAtMs = reader.u64();
   const configVersion = reader.u32();
   const timestamp = reader.u64() as HlcTimestamp;
-  const keys: KeyText[] = [];
-  for (let left = reader.u8(); left > 0; left--) keys.push(reader.text(reader.u16()) as KeyText);
-  const bytes = reader.bytes(reader.u32());
+  const count = reader.u8();
+  // The first `push` would reserve space for 17 keys.
+  const keys = count === 0 ? [] : [reader.text(reader.u16()) as KeyText];
+  while (keys.length < count) keys.push(reader.text(reader.u16()) as KeyText);
+  const length = reader.u32();
+  const bytes = length === 0 ? EMPTY_BYTES : reader.bytes(length);
   if (kind === KIND_COMMITTED)
     return { kind: "committed", id, overdueAtMs, configVersion, timestamp, secondaries: keys };
   if (kind === KIND_TICKET) return { kind: "ticket", id, overdueAtMs, configVersion, timestamp };
   if (kind !== KIND_CHECK && kind !== KIND_WRITE) throw new DecodeError("unknown kind of intent");
   const staged = bytes.length === 0 ? undefined : decode(bytes);
-  const [primary] = keys;
+  const primary = keys[0];
   const writes = kind === KIND_WRITE;
   return { kind: "pending", id, overdueAtMs, configVersion, timestamp, primary, writes, staged };
 }

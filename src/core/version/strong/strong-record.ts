@@ -1,4 +1,4 @@
-import { EMPTY_BYTES } from "../../encoding/bytes.ts";
+import { EMPTY_BYTES, equalParts } from "../../encoding/bytes.ts";
 import { CHECKSUM_BYTES, writeChecksum } from "../../encoding/checksum.ts";
 import { ByteReader, ByteWriter, DecodeError, NewerFormatError } from "../../encoding/codec.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
@@ -94,6 +94,20 @@ export class StrongRecord implements RecentRange {
 
   get hasValue(): boolean {
     return this.#valueAt !== 0;
+  }
+
+  /** Whether both have a value with the same bytes, as after a promise or a lock. It decodes neither. */
+  sharesValueWith(other: StrongRecord): boolean {
+    const length = this.bytes.length - this.#valueAt;
+    if (!this.hasValue || !other.hasValue || length !== other.bytes.length - other.#valueAt)
+      return false;
+    return equalParts(
+      this.bytes,
+      this.#valueAt,
+      other.bytes,
+      other.#valueAt,
+      length - CHECKSUM_BYTES,
+    );
   }
 
   /** To a read, an empty register is no record. One with an intent is not empty, even if its key was never written. */

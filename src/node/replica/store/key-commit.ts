@@ -322,6 +322,6 @@ function isSameToReaders(before: KvRecord | undefined, after: KvRecord | undefin
   if (before?.mode !== "strong" || after?.mode !== "strong") return false;
   return (
     before.timestamp === after.timestamp &&
-    before.registerValue?.digest === after.registerValue?.digest
+    (before.sharesValueWith(after) || before.registerValue?.digest === after.registerValue?.digest)
   );
 }

@@ -1,4 +1,4 @@
-import { concatBytes, EMPTY_BYTES } from "../../../../core/encoding/bytes.ts";
+import { allocateBytes, EMPTY_BYTES } from "../../../../core/encoding/bytes.ts";
 import { parseRecordKey, type RecordKey } from "../../../../core/record-key.ts";
 import { versionWithTtl, type KvRecord } from "../../../../core/version/record.ts";
 import { kindOfLease } from "../../../../core/version/strong/lease.ts";
@@ -22,7 +22,10 @@ class KeyIndex {
   /** The write that makes the key's entry match its record. */
   writeOf(key: RecordKey, record: KvRecord | undefined): StorageWrite {
     const value = this.includes(record) ? EMPTY_BYTES : undefined;
-    return { key: concatBytes([Uint8Array.of(this.#kind), key]), value };
+    const entry = allocateBytes(1 + key.length);
+    entry[0] = this.#kind;
+    entry.set(key, 1);
+    return { key: entry, value };
   }
 
   /** @throws StorageError */

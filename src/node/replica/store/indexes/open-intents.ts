@@ -38,7 +38,9 @@ export class OpenIntents {
     // An intent from before a restart must be listed too: `add` skips this key from now on, so a drain would miss it.
     const sinceOf = (id: string): Instant =>
       known?.get(id) ?? (old.some((it) => it.id === id) ? this.#startedAt : this.#clock.now());
-    this.#since.set(text, new Map(next.map(({ id }) => [id, sinceOf(id)])));
+    const since = new Map<string, Instant>();
+    for (const { id } of next) since.set(id, sinceOf(id));
+    this.#since.set(text, since);
   }
 
   /** Adds a key from the index on disk. */

@@ -85,7 +85,8 @@ export class LeaseTimers {
 
   /** To be called for every change of a record before it is committed. Until then, readers still see `before`. */
   note(key: RecordKey, before: KvRecord | undefined, after: KvRecord | undefined): void {
-    const [old, next] = [versionWithTtl(before), versionWithTtl(after)];
+    const old = versionWithTtl(before);
+    const next = versionWithTtl(after);
     // Repairs and failed conditions propose the same lease again, which must not renew it.
     if (old?.lease?.id === next?.lease?.id) return;
     const { clock, telemetry, bytesMax = BYTES_MAX } = this.#modules;
