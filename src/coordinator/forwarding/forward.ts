@@ -3,6 +3,7 @@ import type { CausalContext } from "../../core/causal/vector-clock.ts";
 import { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { SequencerRequest, SequencerResponse } from "../../core/messages/sequencer.ts";
+import { listedBytesOf } from "../../core/messages/transaction-step.ts";
 import { SequencerQuorum } from "../../core/quorum/sequencer-quorum.ts";
 import { responseAt, type OnResponse } from "../../core/response.ts";
 import type { WriteEffects } from "../../core/version/update.ts";
@@ -96,16 +97,17 @@ export class Forward {
    */
   start(): void {
     const { deadline } = this.plan;
-    this.#send(deadline.batch === undefined || mayReturnValue(this.plan) ? "alone" : "shared");
+    this.send(deadline.batch === undefined || mayReturnValue(this.plan) ? "alone" : "shared");
   }
 
-  #send(sharing: "alone" | "shared"): void {
-    const { content, deadline, key } = this.plan;
+  /** Instead of `start`, for a caller that knows whether the operation can wait. */
+  send(sharing: "alone" | "shared"): void {
+    const { content, deadline, key, step } = this.plan;
     const round: ForwardRound = new Round({
       phase: FORWARD,
       item: this,
       sharedKey: sharing === "shared" ? key : undefined,
-      bytes: content?.value.length ?? 0,
+      bytes: (content?.value.length ?? 0) + listedBytesOf(step),
       replicas: this.#order.slice(this.#at, this.#at + 1),
       quorum: new SequencerQuorum(),
       deadline,
@@ -122,7 +124,7 @@ export class Forward {
     if (result.kind === "locked") {
       // The replica has waited a while for a transaction to release the key, or for a backup, so no backoff is needed.
       if (!mayRetryLocked(plan, this.modules.clock.now())) throw new KeyLockedError(plan);
-      return this.#send("alone");
+      return this.send("alone");
     }
     if (result.kind !== "written") return this.#caller.resolve(result);
     const { timestamp, acked, context, effects } = result;
@@ -144,7 +146,7 @@ export class Forward {
       this.#refusal !== undefined && isTooLateToFailOver(plan, this.#begunAt ?? now, now);
     if (this.#at === this.#order.length || isTooLate || plan.arrival?.isAbandoned === true)
       throw refusedError(plan, this.#refusal);
-    this.#send("alone");
+    this.send("alone");
   }
 }
 

@@ -15,6 +15,7 @@ import {
   type KeyText,
 } from "../../core/version/strong/intent.ts";
 import type { RecordKey } from "../../core/record-key.ts";
+import { finishWith, promised, type Caller } from "../engine/caller.ts";
 import type { Deadline } from "../engine/deadline.ts";
 import { leaveToRecovery, resolveIntent } from "./resolve.ts";
 import type { StepModules } from "./steps.ts";
@@ -41,6 +42,15 @@ const RESOLVE_MS_MAX = 2_000;
 const BARRIER_MS = 200;
 const BARRIERS_MAX = 64;
 
+interface QueueModules extends StepModules {
+  /** Tries the operation once. */
+  readonly run: (
+    request: SequencerRequest,
+    deadline: Deadline,
+    caller: Caller<SequencerResponse>,
+  ) => void;
+}
+
 /**
  * Queues the operations that find an intent on their key, at the key's proposer. They wait without holding the
  * proposer's mutex for the key, because the step that releases the intent needs that. `IntentQueue` has their order.
@@ -50,53 +60,64 @@ const BARRIERS_MAX = 64;
  * length.
  */
 export class IntentQueues {
-  readonly #modules: StepModules;
+  readonly #modules: QueueModules;
   readonly #queues = new Map<KeyText, IntentQueue>();
   /** By the intent's id and key. */
   readonly #resolving = new Set<string>();
   /** The slowest recent proposal of a step on this node. */
   #slowest = { ms: 0, until: -Infinity };
 
-  constructor(modules: StepModules) {
+  constructor(modules: QueueModules) {
     this.#modules = modules;
   }
 
-  /** Runs a step of a transaction. A `lock` that does not wait (`waitsForIntents`) fails if the key is taken. */
-  async runStep(
-    request: SequencerRequest,
-    deadline: Deadline,
-    propose: () => Promise<SequencerResponse>,
-  ): Promise<SequencerResponse> {
+  /**
+   * Runs an operation, and queues it if a transaction holds its key. A `lock` that does not wait (`waitsForIntents`)
+   * fails instead. The caller is called only after this has returned.
+   */
+  serve(request: SequencerRequest, deadline: Deadline, caller: Caller<SequencerResponse>): void {
     const { key, step } = request;
-    const run = async (): Promise<SequencerResponse> => {
-      const begunAt = this.#modules.clock.now();
-      return this.#timed(await propose(), begunAt);
-    };
     if (step?.kind === "lock") {
-      const queue = this.#queues.get(keyTextOf(key));
+      const queue = this.#queueOf(key);
       // A repeated lock must not queue behind those that wait for its own intent. The id on a primary has a suffix.
       const isHolder = queue?.state.intents.some(({ id }) => id.startsWith(step.id)) === true;
-      if (!isHolder && waitsForIntents(step)) return this.wait(request, deadline, run);
+      if (!isHolder && waitsForIntents(step))
+        return finishWith(this.#wait(request, deadline), caller);
       if (!isHolder && queue?.isHeldBack(this.#waiterOf(request)) === true)
-        return this.#withHint(request, BUSY);
+        return finishWith(Promise.resolve(this.#withHint(request, BUSY)), caller);
     }
-    let response = await run();
-    if (response.kind === "locked") {
-      if (waitsForIntents(step)) return this.wait(request, deadline, run, response);
+    const resolve = (response: SequencerResponse): void => {
+      this.#notePace(response, deadline.begunAt);
+      if (response.kind !== "locked") return caller.resolve(this.#served(request, response));
+      if (waitsForIntents(step)) return finishWith(this.#wait(request, deadline, response), caller);
       // What was in its way has left in the same proposal.
       deadline.halve();
-      response = await run();
-    }
-    this.noteServed(request, response);
-    return this.#withHint(request, response.kind === "locked" ? BUSY : response);
+      finishWith(
+        this.#run(request, deadline).then((last) => this.#served(request, last)),
+        caller,
+      );
+    };
+    this.#modules.run(request, deadline, { resolve, reject: (error) => caller.reject(error) });
   }
 
-  #timed(response: SequencerResponse, begunAt: number): SequencerResponse {
-    if (response.kind !== "step" || !response.result.isApplied) return response;
+  async #run(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
+    const begunAt = this.#modules.clock.now();
+    const response = await promised<SequencerResponse>((caller) =>
+      this.#modules.run(request, deadline, caller),
+    );
+    this.#notePace(response, begunAt);
+    return response;
+  }
+
+  #notePace(response: SequencerResponse, begunAt: number): void {
+    if (response.kind !== "step" || !response.result.isApplied) return;
     const now = this.#modules.clock.now();
     if (now - begunAt >= this.#slowest.ms || now >= this.#slowest.until)
       this.#slowest = { ms: now - begunAt, until: now + PATIENCE_MS_MAX };
-    return response;
+  }
+
+  #queueOf(key: RecordKey): IntentQueue | undefined {
+    return this.#queues.size === 0 ? undefined : this.#queues.get(keyTextOf(key));
   }
 
   /** Tells a shared lock that has failed whether only other checks were in its way. */
@@ -110,14 +131,16 @@ export class IntentQueues {
     return { ...response, result: { ...response.result, isOnlyChecked: true } };
   }
 
-  /** To be called for an operation that has run without waiting. It may have freed the key, or had a place kept. */
-  noteServed(request: SequencerRequest, response: SequencerResponse): void {
-    const queue = this.#queues.size === 0 ? undefined : this.#queues.get(keyTextOf(request.key));
-    if (queue === undefined) return;
-    queue.state = locksIn(response) ?? queue.state;
-    // A query comes from a reader, not from the attempt that it names.
-    if (request.step?.kind !== "query") queue.removeBarriersOf(nameOf(request));
-    this.#advance(request.key, queue);
+  /** Ends an operation that has run without waiting. It may have freed the key, or had a place kept. */
+  #served(request: SequencerRequest, response: SequencerResponse): SequencerResponse {
+    const queue = this.#queueOf(request.key);
+    if (queue !== undefined) {
+      queue.state = locksIn(response) ?? queue.state;
+      // A query comes from a reader, not from the attempt that it names.
+      if (request.step?.kind !== "query") queue.removeBarriersOf(nameOf(request));
+      this.#advance(request.key, queue);
+    }
+    return this.#withHint(request, response.kind === "locked" ? BUSY : response);
   }
 
   /**
@@ -125,10 +148,9 @@ export class IntentQueues {
    *
    * @param blocked its `locked` response, if the caller has already run it once
    */
-  async wait(
+  async #wait(
     request: SequencerRequest,
     deadline: Deadline,
-    run: () => Promise<SequencerResponse>,
     blocked?: SequencerResponse,
   ): Promise<SequencerResponse> {
     const { clock } = this.#modules;
@@ -145,7 +167,8 @@ export class IntentQueues {
     try {
       // A release by another proposer wakes no one here. It is noticed because waiters time out, their coordinators ask
       // again, and one that nobody holds back tries at once.
-      let response = blocked ?? (queue.isHeldBack(waiter) ? LOCKED : await run());
+      let response =
+        blocked ?? (queue.isHeldBack(waiter) ? LOCKED : await this.#run(request, deadline));
       for (;;) {
         queue.state = locksIn(response) ?? queue.state;
         if (response.kind !== "locked") return response;
@@ -159,7 +182,7 @@ export class IntentQueues {
         if (!isWoken) return LOCKED;
         // Allow this try half of the time until `endsAt`, as for a new request.
         deadline.halve();
-        response = await run();
+        response = await this.#run(request, deadline);
       }
     } finally {
       if (isExpectedBack && waiter.claim !== "shared") this.#keepPlace(key, waiter, queue);

@@ -129,7 +129,6 @@ export function leaveToRecovery(error: unknown): undefined {
 }
 
 /** Like `Promise.all`, but no step is still running when it rejects. */
-export async function awaitAll<T>(steps: readonly Promise<T>[]): Promise<readonly T[]> {
-  await Promise.allSettled(steps);
-  return Promise.all(steps);
+export function awaitAll<T>(steps: readonly Promise<T>[]): Promise<readonly T[]> {
+  return Promise.all(steps).catch(() => Promise.allSettled(steps).then(() => Promise.all(steps)));
 }

@@ -2,6 +2,7 @@ import { assert } from "../../core/assert.ts";
 import { bucketNotFound } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import type { WriteId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Step, StepResult } from "../../core/messages/transaction-step.ts";
 import {
   bucketOfRecordKey,
@@ -13,8 +14,9 @@ import { writeIdentity } from "../../core/version/write-identity.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { type LeaseModules, checkLease } from "../admission/config-guard.ts";
+import { after, type Caller } from "../engine/caller.ts";
 import { Deadline } from "../engine/deadline.ts";
-import { forward, KeyLockedError } from "../forwarding/forward.ts";
+import { Forward, KeyLockedError, type ForwardResult } from "../forwarding/forward.ts";
 import type { ForwardModules, ForwardPlan } from "../forwarding/forward-plan.ts";
 import { proposingOrder } from "../engine/replica-order.ts";
 
@@ -71,40 +73,117 @@ interface StepRequest {
  *
  * @throws KvError of the last try; `bucket-not-found` for a `lock` or a `reject` in a removed bucket
  */
-export async function runStep(
-  { key, step: first, write, afterWait }: StepRequest,
+export function runStep(
+  request: StepRequest,
   scope: StepScope,
   modules: StepModules,
 ): Promise<StepResult> {
-  const { clock } = modules;
-  let step = first;
-  for (let failures = 0; ;) {
-    const timeoutMs = Math.min(FIRST_TRY_MS * 2 ** failures, scope.until - clock.now());
-    const span = scope.span?.child(`${step.kind} step`, { "db.namespace": bucketOfRecordKey(key) });
-    const deadline = new Deadline(clock, timeoutMs, timeoutMs, span);
-    let errorCode: string | undefined;
-    let hasWaited: boolean;
-    try {
-      return await tryStep({ key, step, write: write ?? NO_WRITE, deadline }, scope, modules);
-    } catch (error) {
-      errorCode = error instanceof KvError ? error.code : "internal";
-      if (!(error instanceof KvError) || error.retry === "no") throw error;
-      // The step has waited in the proposer's queue for another transaction's lock. That does not count as a failure,
-      // so only the time limit ends such retries.
-      hasWaited = error instanceof KeyLockedError;
-      if (!hasWaited) failures += 1;
-      // Another try needs time for the pause, and at least as long again for itself.
-      const isLate = clock.now() + 2 * PAUSE_MS >= (scope.triesUntil ?? scope.until);
-      const next = hasWaited && afterWait !== undefined ? afterWait() : step;
-      if (failures >= FAILURES_MAX || isLate || next === undefined) throw error;
-      step = next;
-    } finally {
-      deadline.cancel();
-      span?.end(errorCode);
-    }
-    // A step that waits for a lock is sent again at once, or it could miss its turn in that queue.
-    if (!hasWaited) await sleep(clock, PAUSE_MS);
+  return new Promise((resolve, reject) =>
+    new StepRun(request, scope, modules, { resolve, reject }).send("first"),
+  );
+}
+
+/** The tries of one step. It is the caller of each one's `Forward`. */
+class StepRun implements Caller<ForwardResult> {
+  readonly #request: StepRequest;
+  readonly #scope: StepScope;
+  readonly #modules: StepModules;
+  readonly #caller: Caller<StepResult>;
+  #step: Step;
+  #failures = 0;
+  /** Of the running try. */
+  #deadline: Deadline | undefined;
+  #configVersion = 0;
+
+  constructor(
+    request: StepRequest,
+    scope: StepScope,
+    modules: StepModules,
+    caller: Caller<StepResult>,
+  ) {
+    this.#request = request;
+    this.#scope = scope;
+    this.#modules = modules;
+    this.#caller = caller;
+    this.#step = request.step;
   }
+
+  send(nth: "first" | "repeat"): void {
+    const { clock, clusterConfig, replicas } = this.#modules;
+    const { key, write = NO_WRITE } = this.#request;
+    const scope = this.#scope;
+    const step = this.#step;
+    const timeoutMs = Math.min(FIRST_TRY_MS * 2 ** this.#failures, scope.until - clock.now());
+    const span = scope.span?.child(`${step.kind} step`, { "db.namespace": bucketOfRecordKey(key) });
+    const deadline = (this.#deadline = new Deadline(clock, timeoutMs, timeoutMs, span));
+    const config = clusterConfig();
+    this.#configVersion = config.version;
+    try {
+      const plan = planOf({ key, step, write, deadline }, scope, config);
+      if (plan === undefined) return this.#succeed({ isApplied: false });
+      const forward = new Forward(
+        plan,
+        proposingOrder(replicas, plan.preferenceList),
+        this.#modules,
+        this,
+      );
+      forward.send(nth === "first" && mayShareMessage(step) ? "shared" : "alone");
+    } catch (error) {
+      this.reject(error);
+    }
+  }
+
+  resolve(ended: ForwardResult): void {
+    assert(ended.kind === "step", "a proposer responds to a step with its result");
+    const until = this.#deadline?.endsAt ?? 0;
+    const leaseWait = checkLease(
+      { version: this.#configVersion, outcome: "unknown", until },
+      this.#modules,
+    );
+    if (leaseWait === undefined) this.#succeed(ended.result);
+    else after(leaseWait, () => this.#succeed(ended.result), this);
+  }
+
+  reject(error: unknown): void {
+    const { clock } = this.#modules;
+    const { afterWait } = this.#request;
+    const { until, triesUntil = until } = this.#scope;
+    this.#endTry(error instanceof KvError ? error.code : "internal");
+    if (!(error instanceof KvError) || error.retry === "no") return this.#caller.reject(error);
+    // The step has waited in the proposer's queue for another transaction's lock. That does not count as a failure,
+    // so only the time limit ends such retries.
+    const hasWaited = error instanceof KeyLockedError;
+    if (!hasWaited) this.#failures += 1;
+    // Another try needs time for the pause, and at least as long again for itself.
+    const isLate = clock.now() + 2 * PAUSE_MS >= triesUntil;
+    const next = hasWaited && afterWait !== undefined ? afterWait() : this.#step;
+    if (this.#failures >= FAILURES_MAX || isLate || next === undefined)
+      return this.#caller.reject(error);
+    this.#step = next;
+    // A step that waits for a lock is sent again at once, or it could miss its turn in that queue.
+    if (hasWaited) this.send("repeat");
+    else after(sleep(clock, PAUSE_MS), () => this.send("repeat"), this.#caller);
+  }
+
+  #succeed(result: StepResult): void {
+    this.#endTry(undefined);
+    this.#caller.resolve(result);
+  }
+
+  #endTry(errorCode: string | undefined): void {
+    this.#deadline?.cancel();
+    this.#deadline?.span?.end(errorCode);
+  }
+}
+
+/**
+ * Whether the step may travel with those of other transactions. It must wait neither for a lock nor for a backup. And a
+ * repeat must tell its caller as much as the original, which a slow group leaves behind (`sequenceEach`).
+ */
+function mayShareMessage(step: Step): boolean {
+  if (step.kind === "lock") return step.primary !== undefined && step.waitsSinceMs === undefined;
+  if (step.kind === "commit") return step.redeems === undefined && step.secondaries.length > 0;
+  return step.kind === "forget" || (step.kind === "release" && step.committedAt !== undefined);
 }
 
 interface StepTry {
@@ -114,12 +193,12 @@ interface StepTry {
   readonly deadline: Deadline;
 }
 
-async function tryStep(
+/** @returns undefined if the step has nothing to do */
+function planOf(
   { key, step, write, deadline }: StepTry,
   { configVersion }: StepScope,
-  modules: StepModules,
-): Promise<StepResult> {
-  const { buckets, layout, version } = modules.clusterConfig();
+  { buckets, layout, version }: ClusterConfig,
+): ForwardPlan | undefined {
   const name = bucketOfRecordKey(key);
   const bucket = buckets.get(name);
   // The bucket is missing, or is another one of the same name: it has another mode, or partitions its keys differently.
@@ -131,12 +210,12 @@ async function tryStep(
     // out whether an earlier attempt of the same transaction has committed.
     if (step.kind === "lock" || step.kind === "reject") throw bucketNotFound(name);
     // The bucket was removed, and with it the transaction's locks, so the other steps have nothing left to do.
-    return { isApplied: false };
+    return undefined;
   }
   const { list, extra, r, w } = layout.replicaSet(partitionOfRecordKey(key), bucket);
   const { content, identity, isRetry, keepTtl, mustNotGrow, sentAfter, ttlSeconds, update } = write;
   // No object spread here: on Node 20, it took a twentieth of a transaction's time.
-  const plan: ForwardPlan = {
+  return {
     key,
     step,
     deadline,
@@ -163,8 +242,4 @@ async function tryStep(
     usesBucketW: true,
     mayReforward: true,
   };
-  const ended = await forward(plan, proposingOrder(modules.replicas, list), modules);
-  assert(ended.kind === "step", "a proposer responds to a step with its result");
-  await checkLease({ version, outcome: "unknown", until: deadline.endsAt }, modules);
-  return ended.result;
 }

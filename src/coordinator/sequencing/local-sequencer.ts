@@ -126,7 +126,11 @@ export class LocalSequencer implements Sequencer {
     this.pause = new WritePause(modules.clock, modules.clusterConfig);
     this.waitQueues = new WaitQueues(modules);
     this.#locks = new KeyLocks(modules.clock);
-    this.#intents = new IntentQueues({ ...modules, sequencers: modules.sequencersWith(this) });
+    this.#intents = new IntentQueues({
+      ...modules,
+      sequencers: modules.sequencersWith(this),
+      run: (request, deadline, caller) => this.#run(request, deadline, caller),
+    });
   }
 
   /**
@@ -198,30 +202,13 @@ export class LocalSequencer implements Sequencer {
       if (paused !== undefined) {
         // `hold` waits only briefly, so the pause may go on. `locked` makes the coordinator forward the write again.
         after(paused, () => this.#end(served, { kind: "locked" }), { reject });
-      } else if (request.step === undefined) {
-        this.#run(request, deadline, { resolve: (it) => this.#onRun(served, it, reject), reject });
       } else {
-        const running = this.#intents.runStep(request, deadline, () => this.#runAsync(served));
-        after(running, (value) => this.#end(served, value), { reject });
+        const caller = { resolve: (value: SequencerResponse) => this.#end(served, value), reject };
+        this.#intents.serve(request, deadline, caller);
       }
     } catch (error) {
       void Promise.resolve().then(() => reject(error));
     }
-  }
-
-  #onRun(served: Served, value: SequencerResponse, reject: (error: unknown) => void): void {
-    const { request, deadline } = served;
-    if (value.kind !== "locked") {
-      this.#intents.noteServed(request, value);
-      return this.#end(served, value);
-    }
-    // A transaction holds the key. Queue behind it, and run again when it releases the key.
-    const waiting = this.#intents.wait(request, deadline, () => this.#runAsync(served), value);
-    after(waiting, (last) => this.#end(served, last), { reject });
-  }
-
-  #runAsync({ request, deadline }: Served): Promise<SequencerResponse> {
-    return promised((caller) => this.#run(request, deadline, caller));
   }
 
   #end(served: Served, value: SequencerResponse): void {
@@ -265,7 +252,13 @@ export class LocalSequencer implements Sequencer {
     span?: Span,
   ): void {
     const sequence: Sequencer["sequence"] = (request, until, onKey, keySpan) =>
-      this.sequence(request, until, onKey, keySpan, requests);
+      this.sequence(
+        request,
+        until,
+        onKey,
+        keySpan,
+        request.step === undefined ? requests : undefined,
+      );
     sequenceEach({ sequence }, { requests, deadline, span }, this.#modules.clock, onResponse);
   }
 

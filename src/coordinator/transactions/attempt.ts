@@ -240,7 +240,10 @@ export class Attempt {
       waitsSinceMs: mode === "try" ? undefined : beganAtMs,
       isTicket: participant === primary && claim === "ticket" ? true : undefined,
     };
+    // A `try` is repeated only if its group has left it behind. The original may then still get the key.
+    let mayStillRun = false;
     const afterWait = (): LockStep | undefined => {
+      mayStillRun = mode === "try";
       if (this.#givesUp(mode)) return undefined;
       return mode === "wound" ? { ...step, wounds: true } : step;
     };
@@ -250,7 +253,7 @@ export class Attempt {
     const result = await runStep({ key, step, write, afterWait }, scope, this.#modules);
     const { intent, growthBytes } = result;
     if (intent === undefined || intent.kind === "committed" || !intent.id.startsWith(this.#id)) {
-      this.#possiblyLocked.delete(participant);
+      if (!mayStillRun) this.#possiblyLocked.delete(participant);
       return this.#refusalIn(result, participant) ?? this.#conflictAt(participant, result);
     }
     this.#id = intent.id;
@@ -287,7 +290,7 @@ export class Attempt {
     const { primary, claim } = this.#strategy;
     const others = plan.participants.filter((one) => one !== primary);
     // The commit record lists only the written keys. The locks of keys that were only checked are just released.
-    const secondaries = others.flatMap((one) => (one.write ? [keyTextOf(one.key)] : []));
+    const secondaries = others.filter(({ write }) => write).map(({ key }) => keyTextOf(key));
     this.mayHaveCommitted = true;
     const step = { kind: "commit", id, timestamp: this.#timestamp, secondaries } as const;
     const sentAt = modules.clock.now();

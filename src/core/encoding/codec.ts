@@ -99,6 +99,12 @@ export class ByteWriter {
     this.#length += value.length;
   }
 
+  /** UTF-8, without a length. */
+  utf8(value: string): void {
+    this.#reserve(Buffer.byteLength(value));
+    this.#length += this.#buffer.write(value, this.#length);
+  }
+
   /** CRC-32 of what was written from `start` on, continuing from `seed`. */
   crc32(seed = 0, start = 0): number {
     return crc32(this.#buffer, seed, start, this.#length);

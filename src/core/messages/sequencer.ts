@@ -20,6 +20,7 @@ import type { Update, WriteEffects } from "../version/update.ts";
 import { ttlMsOf, type Content } from "../version/version.ts";
 import { writeIdentity, type WriteIdentity } from "../version/write-identity.ts";
 import { errorBytes, parseError, parseJson } from "./error.ts";
+import { encodeSized } from "./key-group.ts";
 import { lastRegister } from "./vote.ts";
 import type { LockState } from "../version/strong/intent-list.ts";
 import type { Step, StepResult } from "./transaction-step.ts";
@@ -292,7 +293,7 @@ export function encodeSequencerResult(writer: ByteWriter, response: SequencerRes
   }
   if (response.kind === "step") {
     writer.u8(RESULT_STEP);
-    writer.bytes(utf8(JSON.stringify(response.result)));
+    writer.utf8(JSON.stringify(response.result));
     return;
   }
   if (response.kind === "locked") return writer.u8(RESULT_LOCKED);
@@ -328,10 +329,8 @@ export function decodeSequencerResult(
 
 /** A commit step lists up to 100 keys, which can exceed the 64 KiB of `writeJson`, so its length takes four bytes. */
 function writeStep(writer: ByteWriter, step: Step): void {
-  const bytes = utf8(JSON.stringify(step));
   writer.u16(STEP_MARK);
-  writer.u32(bytes.length);
-  writer.bytes(bytes);
+  encodeSized(writer, JSON.stringify(step), (to, json) => to.utf8(json));
 }
 
 function readStep(reader: ByteReader): Step | undefined {

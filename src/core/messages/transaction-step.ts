@@ -172,6 +172,13 @@ export function isOptimistic(step: Step | undefined): boolean {
   return step?.kind === "lock" && step.writes && namesVersion(step.condition);
 }
 
+/** The size of the keys or ETags that a step lists. Its other fields are short. */
+export function listedBytesOf(step: Step | undefined): number {
+  if (step?.kind === "commit") return step.secondaries.reduce((sum, key) => sum + key.length, 0);
+  if (step?.kind !== "lock") return 0;
+  return (step.primary?.length ?? 0) + (step.condition ? JSON.stringify(step.condition).length : 0);
+}
+
 /** The attempt that a step belongs to, if it names one. */
 export function attemptOfStep(step: Step | undefined): string | undefined {
   const id = step?.kind === "reject" ? undefined : step?.id;

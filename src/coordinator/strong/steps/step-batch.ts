@@ -69,8 +69,8 @@ export class StepBatch implements OperationBatch {
       ({ plan, step }) => beginsWrite(step) && reserveWriteOf(plan) === undefined,
     );
     this.preparePurpose = needsSpace ? "client" : "repair";
-    this.writes = members.filter(({ step }) => looksUpWriteId(step)).map(({ plan }) => plan);
-    this.addedIdsMax = members.filter(({ step }) => addsWriteId(step)).length;
+    this.writes = plans.filter(({ step }) => step !== undefined && looksUpWriteId(step));
+    this.addedIdsMax = members.reduce((sum, { step }) => sum + Number(addsWriteId(step)), 0);
     if (members.every(({ step }) => step.kind === "query" && step.onlyPrepares === true))
       this.responsesIfPrepared = members.map(() => ({
         kind: "step",
@@ -118,6 +118,8 @@ export class StepBatch implements OperationBatch {
       const applied = member.effect.change?.({ timestamp, latest: assigned.latest });
       if (applied === undefined) continue;
       const { registerValue, intents = register.intents } = applied;
+      // Usually there is one step, and nothing needs the register after it.
+      if (member === this.#members.at(-1)) return { registerValue, intents };
       const isDue = mayBeDue(register, { registerValue, intents });
       register = { ...prepared, registerValue, intents, isDue, history: historyAfter(prepared) };
       live = registerValue?.isDeleted === false ? registerValue.version : undefined;
@@ -184,7 +186,9 @@ function responseOf({ step, evaluator, effect }: Member, locks: LockState): Sequ
     ? blockersOf(evaluator.claim, locks)[0]
     : evaluator.intentIn(locks.intents);
   if (isBlocked && (waitsForIntents(step) || found === undefined)) return { kind: "locked", locks };
-  const intent = found && withoutStaged(found);
+  // Another transaction's commit record may list 100 keys, too many for a response that steps share.
+  const isOmitted = found === undefined || (isBlocked && found.kind === "committed");
+  const intent = isOmitted ? undefined : withoutStaged(found);
   const isApplied = change !== undefined;
   return { kind: "step", result: { intent, isApplied, rejection, earlier, growthBytes }, locks };
 }

@@ -195,7 +195,11 @@ export class StepEvaluator {
     assigned: AssignedTimestamp,
   ): Version {
     const plan = this.#plan;
-    const dot = { ...assigned, actor: this.#modules.timestamps.actor };
+    const dot = {
+      timestamp: assigned.timestamp,
+      latest: assigned.latest,
+      actor: this.#modules.timestamps.actor,
+    };
     if (plan.update?.kind !== "increment")
       return withKeptTtl(versionOf(plan, dot, ballot), plan, live);
     const sum = (counterOf(live?.content) ?? 0) + plan.update.delta;

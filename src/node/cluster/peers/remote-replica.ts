@@ -1,5 +1,6 @@
 import type { RunningOperations } from "../../../coordinator/admission/running-operations.ts";
 import {
+  gather,
   responseAt,
   type ReplicaResponse,
   type OnGroupResponse,
@@ -172,6 +173,13 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<SequencerResponse>,
     span?: Span,
   ): void {
+    const peer = this.#modules.membership.nodeInfoOf(this.#node);
+    if (requests[0]?.step !== undefined && !isKnownTo(peer, "step-groups"))
+      return gather(
+        requests,
+        (one, onKey) => this.sequence(one, deadline, onKey, span),
+        onResponse,
+      );
     this.#sendIfMet(
       { kind: "forward-many", requests: requests.map((request) => this.#onPeerClock(request)) },
       deadline,

@@ -1,7 +1,8 @@
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
-import { decodeRequest } from "../../../../src/core/messages/request.ts";
+import { decodeRequest, type PeerRequest } from "../../../../src/core/messages/request.ts";
+import type { SequencerRequest } from "../../../../src/core/messages/sequencer.ts";
 import type { Step } from "../../../../src/core/messages/transaction-step.ts";
 import type {
   KeyAddress,
@@ -60,12 +61,17 @@ export async function readAll(
   return results.map(valueOf);
 }
 
+export function forwardsIn(request: PeerRequest): readonly SequencerRequest[] {
+  if (request.kind === "forward-many") return request.requests;
+  return request.kind === "forward" ? [request.forward] : [];
+}
+
 /** Drops the steps of this kind that the node forwards. A coordinator-only node forwards all of its steps. */
 export function dropSteps(cluster: VirtualCluster, from: VirtualNode, kind: Step["kind"]): void {
   cluster.deliveryPolicy = (message) => {
     if (message.leg !== "request" || message.from !== from.id) return [LATENCY_MS];
     const { request } = decodeRequest(message.payload);
-    return request.kind === "forward" && request.forward.step?.kind === kind ? [] : [LATENCY_MS];
+    return forwardsIn(request).some(({ step }) => step?.kind === kind) ? [] : [LATENCY_MS];
   };
 }
 
