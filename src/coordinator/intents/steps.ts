@@ -37,6 +37,8 @@ export interface StepScope {
   readonly until: Instant;
   /** No retry begins after this. Locks set it before `until`, so that their last try is not cut short. */
   readonly triesUntil?: Instant | undefined;
+  /** Default: `FIRST_TRY_MS`. Repeating a step that is merely slow would only add to the load. */
+  readonly firstTryMs?: number | undefined;
   readonly span?: Span | undefined;
 }
 
@@ -113,7 +115,8 @@ class StepRun implements Caller<ForwardResult> {
     const { key, write = NO_WRITE } = this.#request;
     const scope = this.#scope;
     const step = this.#step;
-    const timeoutMs = Math.min(FIRST_TRY_MS * 2 ** this.#failures, scope.until - clock.now());
+    const { firstTryMs = FIRST_TRY_MS, until } = scope;
+    const timeoutMs = Math.min(firstTryMs * 2 ** this.#failures, until - clock.now());
     const span = scope.span?.child(`${step.kind} step`, { "db.namespace": bucketOfRecordKey(key) });
     const deadline = (this.#deadline = new Deadline(clock, timeoutMs, timeoutMs, span));
     const config = clusterConfig();

@@ -248,7 +248,13 @@ export class Attempt {
       return mode === "wound" ? { ...step, wounds: true } : step;
     };
     this.#possiblyLocked.add(participant);
-    const scope = { configVersion, until, triesUntil: locksUntil, span };
+    const scope = {
+      configVersion,
+      until,
+      triesUntil: locksUntil,
+      firstTryMs: this.#plan.firstTryMs,
+      span,
+    };
     const sentAt = this.#modules.clock.now();
     const result = await runStep({ key, step, write, afterWait }, scope, this.#modules);
     const { intent, growthBytes } = result;

@@ -3,7 +3,12 @@ import { hasCode, KvError, type ErrorData } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import { REJECTION_REASONS, type Rejection } from "../../core/messages/transaction-step.ts";
-import { mayHideWrite, PATIENCE_MS_MAX, patienceFor } from "../../core/version/strong/intent.ts";
+import {
+  mayHideWrite,
+  PATIENCE_MS_MAX,
+  PATIENCE_MS_MIN,
+  patienceFor,
+} from "../../core/version/strong/intent.ts";
 import { Attempt, outOfTime, type AttemptModules } from "./attempt.ts";
 import type { Earlier, Participant, Rejected, TransactionPlan } from "./plan.ts";
 import {
@@ -66,14 +71,13 @@ export async function runTransaction(
   try {
     for (;;) {
       const strategy = strategies.choose(plan.participants, setbacks);
+      const slowMs = patienceFor(strategies.commitMs);
       // A waiter has aborted an attempt as too slow, so ask the waiters for more patience.
-      const patienceMs = setbacks.includes("lost")
-        ? PATIENCE_MS_MAX
-        : patienceFor(strategies.commitMs);
+      const patienceMs = setbacks.includes("lost") ? PATIENCE_MS_MAX : slowMs;
       const name = modules.generateWriteId();
       const attempt: Attempt = new Attempt(
         { name, patienceMs, releaseMs, restarts: setbacks.length, strategy },
-        plan,
+        slowMs > PATIENCE_MS_MIN ? { ...plan, firstTryMs: slowMs } : plan,
         modules,
       );
       const end = await attempt.run(whileLocked).finally(() => {

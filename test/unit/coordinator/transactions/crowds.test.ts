@@ -39,7 +39,7 @@ test.each([
 
 test.each([
   { slow: "all nodes become", betweenMembersMs: 160, toCoordinatorMs: 160, earlier: 0 },
-  { slow: "its coordinator is", betweenMembersMs: 1, toCoordinatorMs: 400, earlier: 1 },
+  { slow: "its coordinator is", betweenMembersMs: 1, toCoordinatorMs: 550, earlier: 1 },
 ])("a waiter does not abort a transaction because $slow slow", async (row) => {
   const cluster = await openStrong();
   const coordinator = await cluster.coordinator();
