@@ -41,7 +41,8 @@ export class ContentionBackoff {
    */
   lose({ tookMs, lostMs, leftMs }: Record<"tookMs" | "lostMs" | "leftMs", number>): number {
     this.#gapMs = Math.min(GAP_MS_MAX, this.#gapMs + GROWTH * tookMs);
-    return this.#random() * Math.min(SPREAD * lostMs, leftMs / 2, PAUSE_MS_MAX);
+    const spareMs = Math.max(0, leftMs - tookMs);
+    return this.#random() * Math.min(SPREAD * lostMs, spareMs / 2, PAUSE_MS_MAX);
   }
 
   win(now: number): void {

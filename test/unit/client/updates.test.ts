@@ -110,7 +110,7 @@ test("the backoff between updates grows after conflicts and shrinks after succes
   // 30 of those 45 ms have passed.
   expect(backoff.begin(1_030)).toBe(15);
   // An update that is running out of time retries sooner.
-  expect(backoff.lose({ tookMs: 40, lostMs: 40, leftMs: 100 })).toBe(25);
+  expect(backoff.lose({ tookMs: 40, lostMs: 40, leftMs: 100 })).toBe(15);
   while (!backoff.isFree) backoff.win(2_000);
   expect(backoff.begin(2_000)).toBeLessThan(1);
 });
