@@ -15,7 +15,7 @@ export interface Waiter {
   readonly beganAtMs: number;
   readonly wounds: boolean;
   readonly writes: boolean;
-  readonly isOptimistic: boolean;
+  readonly isOptimistic?: boolean;
   /** Set while it sleeps. */
   wake?: (() => void) | undefined;
   /** Set once it has left, but is expected back. Until this timer fires, its place still holds back shared locks. */
@@ -80,7 +80,7 @@ export class IntentQueue {
     const skipsTickets = isAtTicketLimit(this.state.intents);
     let isCrowd = false;
     for (const waiter of this.#waiters) {
-      const { claim, isOptimistic, wake } = waiter;
+      const { claim, isOptimistic = false, wake } = waiter;
       if (skipsTickets && claim === "ticket") continue;
       isCrowd &&= isOptimistic;
       if (wake !== undefined && !stopped.has(claim)) {

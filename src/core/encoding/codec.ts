@@ -99,9 +99,9 @@ export class ByteWriter {
     this.#length += value.length;
   }
 
-  /** UTF-8, without a length. */
+  /** UTF-8, without a length. A UTF-16 unit takes at most three bytes. */
   utf8(value: string): void {
-    this.#reserve(Buffer.byteLength(value));
+    this.#reserve(3 * value.length);
     this.#length += this.#buffer.write(value, this.#length);
   }
 
