@@ -1,4 +1,4 @@
-import { latin1, latin1Text } from "../../encoding/bytes.ts";
+import { EMPTY_BYTES, latin1, latin1Text } from "../../encoding/bytes.ts";
 import { DecodeError, type ByteReader, type ByteWriter } from "../../encoding/codec.ts";
 import type { HlcTimestamp } from "../../hlc.ts";
 import type { RecordKey } from "../../record-key.ts";
@@ -15,6 +15,13 @@ export const TRANSACTION_BYTES_MAX = 1024 * 1024;
 
 /** The longest that a transaction can make others wait for a key: the limit on how far ahead `overdueAtMs` is. */
 export const PATIENCE_MS_MAX = 3_000;
+/**
+ * The least: half of the default timeout, so that a request still has time to finish after it has waited for the locks
+ * of a coordinator that failed.
+ */
+export const PATIENCE_MS_MIN = 1_000;
+/** A lock is held for three steps, and a forward doubles the time of each. */
+const PATIENCE_STEPS = 6;
 /** An intent of this age has outlasted several attempts to end it, so `kv status` reports it. */
 export const STUCK_INTENT_MS = 10_000;
 
@@ -74,6 +81,11 @@ export interface CommitRecord extends IntentBase {
   readonly timestamp: HlcTimestamp;
   /** The other keys that it writes. */
   readonly secondaries: readonly KeyText[];
+}
+
+/** How long to wait for a lock while a step takes this long. A slow cluster is no sign of a failed coordinator. */
+export function patienceFor(stepMs: number): number {
+  return Math.min(PATIENCE_MS_MAX, Math.max(PATIENCE_MS_MIN, Math.ceil(PATIENCE_STEPS * stepMs)));
 }
 
 export function keyTextOf(key: RecordKey): KeyText {
@@ -179,15 +191,18 @@ export function readIntent(
   const overdueAtMs = reader.u64();
   const configVersion = reader.u32();
   const timestamp = reader.u64() as HlcTimestamp;
-  const keys: KeyText[] = [];
-  for (let left = reader.u8(); left > 0; left--) keys.push(reader.text(reader.u16()) as KeyText);
-  const bytes = reader.bytes(reader.u32());
+  const count = reader.u8();
+  // The first `push` would reserve space for 17 keys.
+  const keys = count === 0 ? [] : [reader.text(reader.u16()) as KeyText];
+  while (keys.length < count) keys.push(reader.text(reader.u16()) as KeyText);
+  const length = reader.u32();
+  const bytes = length === 0 ? EMPTY_BYTES : reader.bytes(length);
   if (kind === KIND_COMMITTED)
     return { kind: "committed", id, overdueAtMs, configVersion, timestamp, secondaries: keys };
   if (kind === KIND_TICKET) return { kind: "ticket", id, overdueAtMs, configVersion, timestamp };
   if (kind !== KIND_CHECK && kind !== KIND_WRITE) throw new DecodeError("unknown kind of intent");
   const staged = bytes.length === 0 ? undefined : decode(bytes);
-  const [primary] = keys;
+  const primary = keys[0];
   const writes = kind === KIND_WRITE;
   return { kind: "pending", id, overdueAtMs, configVersion, timestamp, primary, writes, staged };
 }
