@@ -331,6 +331,8 @@ function deferHandshakes(server: Server, schedule: ScheduleHandshake): void {
   server.on("connection", (socket: Socket) => {
     // An error without a listener would end the process.
     socket.on("error", () => {});
+    // A flowing socket would discard the client's first message.
+    socket.pause();
     schedule(socket, () => (socket.readable ? beginTls(socket) : void socket.destroy()));
   });
 }

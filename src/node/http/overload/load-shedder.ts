@@ -135,7 +135,7 @@ export class LoadShedder {
   /** Counts a refusal, and calls `respond` when it is its turn. */
   refuse(kind: RequestKind, respond: (error: KvError) => void): void {
     this.#modules.telemetry.metrics.shedRequests.with(kind).add();
-    this.#detector.refused();
+    this.#detector.count("refused");
     this.#refusals.push(respond);
     this.#endTurnSoon();
   }
@@ -158,7 +158,7 @@ export class LoadShedder {
     const now = clock.now();
     const refuse = (): void => {
       telemetry.metrics.shedRequests.with("handshake").add();
-      this.#detector.refused();
+      this.#detector.count("refused");
       close();
     };
     this.#connections.queue({ address, begin, close: refuse }, now);
@@ -190,14 +190,17 @@ export class LoadShedder {
       timer = clock.after(waitMs, evict);
     });
     timer?.cancel();
-    if (hasEntered && !requester.isAbandoned) {
+    const isAbandoned = hasEntered && requester.isAbandoned;
+    if (isAbandoned) this.#detector.count("abandoned");
+    // A caller that has only half-closed its connection looks the same, so it is served if the node can afford that.
+    if (hasEntered && !(isAbandoned && this.#detector.isOverloaded)) {
       const now = clock.now();
       const leftMs = timeoutMs === undefined ? undefined : Math.max(1, timeoutMs - (now - since));
       return await this.#start(work, { claim, lane, leftMs, now });
     }
     if (hasEntered) lane.release(claim);
     this.#contention.add(slots, -1);
-    this.#detector.left(hasEntered ? "abandoned" : "other");
+    this.#detector.left();
     return await this.#reject(work, this.#detector.isOverloaded ? OVERLOADED : TIMED_OUT);
   }
 
@@ -210,7 +213,8 @@ export class LoadShedder {
     const finish = (isServed: boolean): void => {
       this.#finished.push({ isServed, keys, lane, startedAt, timeoutMs, user });
       this.#contention.add(slots, -1);
-      this.#detector.left("finished");
+      this.#detector.left();
+this.#detector.count("finished");
       this.#endTurnSoon();
     };
     try {

@@ -70,7 +70,7 @@ export class NewConnections {
     const handshake = isOverloaded ? this.#handshakes.pop() : this.#handshakes.shift();
     if (handshake === undefined) return false;
     if (isOverloaded) this.#handshakeBudget -= 1;
-    this.#detector.left("other");
+    this.#detector.left();
     handshake.begin();
     return true;
   }
@@ -95,7 +95,7 @@ export class NewConnections {
     const limitMs = this.#detector.isOverloaded ? HANDSHAKES.waitMsMax : waitMsMax;
     const overdue = this.#handshakes.findLastIndex(({ since }) => now - since > limitMs) + 1;
     for (const { close } of this.#handshakes.splice(0, overdue)) {
-      this.#detector.left("other");
+      this.#detector.left();
       close();
     }
   }

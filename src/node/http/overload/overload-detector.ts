@@ -41,8 +41,7 @@ interface Reading {
   readonly delayMs: number;
 }
 
-/** How a request has left: after it ran, because its caller gave up, or otherwise. */
-type Exit = "finished" | "abandoned" | "other";
+type RequestEvent = "finished" | "abandoned" | "refused";
 
 /**
  * Tells overload from a backlog that limits itself.
@@ -89,13 +88,12 @@ export class OverloadDetector {
     this.#sample.growth += 1;
   }
 
-  left(exit: Exit): void {
+  left(): void {
     this.#present -= 1;
-    this.#sample[exit] += 1;
   }
 
-  refused(): void {
-    this.#sample.refused += 1;
+  count(event: RequestEvent): void {
+    this.#sample[event] += 1;
   }
 
   update(reading: Reading): void {
@@ -164,6 +162,6 @@ function isFlood(readings: readonly Reading[]): boolean {
   );
 }
 
-function emptySample(): Record<Exit | "growth" | "refused" | "returned", number> {
-  return { growth: 0, refused: 0, returned: 0, finished: 0, abandoned: 0, other: 0 };
+function emptySample(): Record<RequestEvent | "growth" | "returned", number> {
+  return { growth: 0, refused: 0, returned: 0, finished: 0, abandoned: 0 };
 }
