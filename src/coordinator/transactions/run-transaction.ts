@@ -86,7 +86,7 @@ export async function runTransaction(
         // A transaction without an anchor writes nothing, so its outcome is never in doubt.
         mayHaveCommitted ||= attempt.mayHaveCommitted && plan.anchor !== undefined;
         isSettled = !attempt.mayHaveCommitted;
-        strategies.commitMs = attempt.commitMs ?? strategies.commitMs;
+        if (attempt.commitMs !== undefined) strategies.noteCommit(attempt.commitMs);
       });
       isSettled = true;
       if (end.kind === "committed") return { timestamp: end.timestamp, isRepeated: false };

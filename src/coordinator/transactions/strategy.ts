@@ -4,6 +4,7 @@ import { FEATURES } from "../../core/releases/features.ts";
 import { compareBytes } from "../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { namesVersion } from "../../core/version/strong/condition.ts";
+import { PATIENCE_MS_MAX } from "../../core/version/strong/intent.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { StepModules } from "../intents/steps.ts";
 import { proposingOrder } from "../engine/replica-order.ts";
@@ -44,13 +45,22 @@ type Modules = Pick<StepModules, "clock" | "clusterConfig" | "replicas">;
 export class Strategies {
   /** The key on which this node's last rejected transaction failed. */
   contended: RecordKey | undefined;
-  /** How long this node's last commit step took. */
-  commitMs = 0;
+  #lastCommit = { ms: 0, at: -Infinity };
   readonly #modules: Modules;
   #movesFrom: Instant = -Infinity;
 
   constructor(modules: Modules) {
     this.#modules = modules;
+  }
+
+  /** How long this node's last commit step took; 0 if that was too long ago to say anything. */
+  get commitMs(): number {
+    const { at, ms } = this.#lastCommit;
+    return this.#modules.clock.now() - at < PATIENCE_MS_MAX ? ms : 0;
+  }
+
+  noteCommit(ms: number): void {
+    this.#lastCommit = { ms, at: this.#modules.clock.now() };
   }
 
   /** @param setbacks those of the request's earlier attempts, oldest first */

@@ -1,6 +1,6 @@
 import type { RunningOperations } from "../../../coordinator/admission/running-operations.ts";
+import { sequenceEach } from "../../../coordinator/sequencing/sequence-each.ts";
 import {
-  gather,
   responseAt,
   type ReplicaResponse,
   type OnGroupResponse,
@@ -175,11 +175,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   ): void {
     const peer = this.#modules.membership.nodeInfoOf(this.#node);
     if (requests[0]?.step !== undefined && !isKnownTo(peer, "step-groups"))
-      return gather(
-        requests,
-        (one, onKey) => this.sequence(one, deadline, onKey, span),
-        onResponse,
-      );
+      return sequenceEach(this, { requests, deadline, span }, this.#modules.clock, onResponse);
     this.#sendIfMet(
       { kind: "forward-many", requests: requests.map((request) => this.#onPeerClock(request)) },
       deadline,

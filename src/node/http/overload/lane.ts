@@ -15,6 +15,8 @@ interface Waiter {
 
 /** The throughput is averaged over about this long. */
 const THROUGHPUT_MS = 500;
+/** A lane that was unused fewer updates ago has no part in an overload, and may get a burst that it can serve. */
+const USED_UPDATES_MIN = 2;
 
 /** The requests of one kind: those that run within its limit, and a queue that is fair between users. */
 export class Lane {
@@ -27,6 +29,7 @@ export class Lane {
   readonly #held = new TenantShares();
   #running = 0;
   #keysPerMs = 0;
+  #usedUpdates = 0;
   // Since the last update:
   #peak = 0;
   #released = 0;
@@ -60,6 +63,7 @@ export class Lane {
    * @param keysMax a further limit on the running and queued keys together
    */
   isFullFor(user: Tenant, { keysMax, waitMs }: { keysMax: number; waitMs: number }): boolean {
+    if (this.#usedUpdates < USED_UPDATES_MIN) return false;
     const { keys: limit } = this.limit;
     // Requests end in groups, so a shorter queue would leave the node without work.
     const max = Math.min(keysMax, limit + Math.max(limit / 2, this.#keysPerMs * waitMs));
@@ -110,7 +114,10 @@ export class Lane {
     utilisation: number;
   }): void {
     const weight = Math.min(1, elapsedMs / THROUGHPUT_MS);
-    this.#keysPerMs += weight * (this.#released / elapsedMs - this.#keysPerMs);
+    const change = weight * (this.#released / elapsedMs - this.#keysPerMs);
+    // Without a queue, a low throughput only shows a low demand.
+    if (this.#hasQueued || change > 0) this.#keysPerMs += change;
+    this.#usedUpdates = this.#peak === 0 ? 0 : this.#usedUpdates + 1;
     this.limit.update({ hasQueued: this.#hasQueued, peak: this.#peak, utilisation }, now);
     this.#peak = this.#running;
     this.#released = 0;

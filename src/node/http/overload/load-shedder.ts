@@ -214,7 +214,7 @@ export class LoadShedder {
       this.#finished.push({ isServed, keys, lane, startedAt, timeoutMs, user });
       this.#contention.add(slots, -1);
       this.#detector.left();
-this.#detector.count("finished");
+      this.#detector.count("finished");
       this.#endTurnSoon();
     };
     try {

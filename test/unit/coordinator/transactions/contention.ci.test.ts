@@ -22,12 +22,12 @@ async function regainedShare(seed: number): Promise<number> {
   return after / before;
 }
 
-// The recovery depends on the order of messages: in about one schedule of thirty, it takes a few seconds longer.
-test("checkers of a key regain their rate after its write, although some queue for another key", async () => {
-  const shares: number[] = [];
-  for (const seed of [1, 2, 3]) shares.push(await regainedShare(seed));
-  expect(shares.toSorted((a, b) => a - b)[1]).toBeGreaterThan(0.8);
-});
+test.each([1, 2, 3])(
+  "checkers of a key regain their rate after its write, although some queue for another key (seed %i)",
+  async (seed) => {
+    expect(await regainedShare(seed)).toBeGreaterThan(0.8);
+  },
+);
 
 test("after one conflict, a transaction gets a checked key whose proposer is far away", async () => {
   const cluster = await openStrong();

@@ -98,6 +98,16 @@ describe("slow is not refused", () => {
     expect(resultsOf(calls.slice(-500))).toEqual(["ok"]);
   });
 
+  test("a burst soon after a surge", async () => {
+    const node = new ModelNode({ perSecond: 1_000 });
+    await node.run(node.openLoop(3_000, 3));
+    await node.time.advance(300);
+    for (const kind of ["write", "read"] as const) {
+      const burst = Array.from({ length: 500 }, () => node.call({ kind }));
+      expect(resultsOf(await node.run(Promise.all(burst)))).toEqual(["ok"]);
+    }
+  });
+
   test("replicas that take 400 ms to reach do not limit the throughput", async () => {
     const node = new ModelNode({ perSecond: 5_000, latencyMs: 400 });
     await node.run(node.openLoop(10, 1));
