@@ -143,6 +143,7 @@ export class HttpApi {
     this.#shedder = new LoadShedder(options, {
       ...modules,
       connections: () => this.#connections.size,
+      isAfterPause: (now) => this.#sendTimes.isAfterPause(now),
       utilisation: watchUtilisation(),
     });
     this.#modules = {

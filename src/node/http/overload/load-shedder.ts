@@ -63,6 +63,7 @@ interface LoadShedderModules extends BaseModules {
   readonly utilisation: () => number;
   /** How many client connections are open. */
   readonly connections: () => number;
+  readonly isAfterPause?: (now: Instant) => boolean;
 }
 
 interface Finished extends Claim, FinishedRequest {
@@ -295,7 +296,8 @@ export class LoadShedder {
     const wasOverloaded = this.#detector.isOverloaded;
     const delayMs = Math.max(...[this.#connections, ...lanes].map((one) => one.delayMs(now)));
     const connections = this.#modules.connections() + this.#connections.queued;
-    this.#detector.update({ at: now, connections, delayMs });
+    const isAfterPause = this.#modules.isAfterPause?.(now) === true;
+    this.#detector.update({ at: now, connections, delayMs, isAfterPause });
     const { isOverloaded, present: requests } = this.#detector;
     if (isOverloaded && !wasOverloaded)
       log.warn({ requests }, "the node is overloaded, and refuses some requests with 429");

@@ -16,9 +16,9 @@ const BURST_DELAY_MS = 5_000;
  * recover, so a flood of them is judged sooner than the delay could show it.
  *
  * The kernel queues 512 connections, and further ones come back a second later. So callers that all connect at once add
- * fewer than this within the time, or else add them in fewer steps.
+ * fewer than this without a break, or else add them in fewer steps.
  */
-const FLOOD = { connectionsMin: 600, withinMs: 950, stepsMin: 5, stepMin: 8 };
+const FLOOD = { connectionsMin: 600, withinMs: 950, stepsMin: 6 };
 /** The overload is over after this long without a refusal. */
 const CALM_MS = 2_000;
 /**
@@ -37,6 +37,8 @@ const MILD_REFUSED_SHARE = 0.2;
 interface Reading {
   readonly at: Instant;
   readonly connections: number;
+  /** What has piled up while the process was frozen is still arriving. */
+  readonly isAfterPause: boolean;
   /** How long the oldest queued request or handshake has waited. */
   readonly delayMs: number;
 }
@@ -101,7 +103,7 @@ export class OverloadDetector {
     this.#readings = [...this.#readings.filter(({ at }) => now - at <= FLOOD.withinMs), reading];
     const isBehind = now - this.#sampledAt >= SAMPLE_MS && this.#endSample(reading);
     const isFlooded = isFlood(this.#readings) && !this.#mayBeBurst(now);
-    if (isBehind || isFlooded || this.#failsTrial(reading)) {
+    if (!reading.isAfterPause && (isBehind || isFlooded || this.#failsTrial(reading))) {
       this.#confirmedAt = now;
       this.#provenAt = now;
     } else if (this.#isOverloaded && now - this.#provenAt >= this.#trialAfterMs(now)) {
@@ -152,14 +154,14 @@ export class OverloadDetector {
 }
 
 function isFlood(readings: readonly Reading[]): boolean {
-  const steps = readings.map(
-    ({ connections }, at) => connections - (readings[at - 1]?.connections ?? connections),
+  const [first, ...steps] = readings.slice(
+    readings.findLastIndex(
+      (one, at) => one.connections <= (readings[at - 1]?.connections ?? Infinity),
+    ),
   );
-  return (
-    steps.reduce((sum, step) => sum + step) >= FLOOD.connectionsMin &&
-    steps.filter((step) => step >= FLOOD.stepMin).length >= FLOOD.stepsMin &&
-    readings.some(({ delayMs }) => delayMs >= STANDING_MS)
-  );
+  const added = (steps.at(-1)?.connections ?? 0) - (first?.connections ?? 0);
+  const hasQueued = steps.some(({ delayMs }) => delayMs >= STANDING_MS);
+  return added >= FLOOD.connectionsMin && steps.length >= FLOOD.stepsMin && hasQueued;
 }
 
 function emptySample(): Record<RequestEvent | "growth" | "returned", number> {

@@ -43,9 +43,9 @@ describe("callers that do not wait for each other", () => {
     expect(succeeded(calls, 10, 60).length).toBeGreaterThan(0.95 * 200 * 50);
   });
 
-  test("are refused within 700 ms if they open 2,000 connections a second", async () => {
+  test("are refused within 800 ms if they open 2,000 connections a second", async () => {
     const node = new ModelNode({ perSecond: 2_000 });
-    expect(resultsOf(await node.run(node.openLoop(4_000, 0.7)))).toContain("refused");
+    expect(resultsOf(await node.run(node.openLoop(4_000, 0.8)))).toContain("refused");
   });
 
   test("fail neither another user's writes, nor reads and renewals", async () => {
@@ -96,6 +96,11 @@ describe("slow is not refused", () => {
     const [calls] = await node.run(Promise.all([node.closedLoop(300, 30), node.openLoop(600, 3)]));
     expect(resultsOf(calls)).toContain("refused");
     expect(resultsOf(calls.slice(-500))).toEqual(["ok"]);
+  });
+
+  test("the backlog of a process that was frozen", async () => {
+    const node = Object.assign(new ModelNode({ perSecond: 2_000 }), { isAfterPause: true });
+    expect(resultsOf(await node.run(node.openLoop(4_000, 1)))).toEqual(["ok"]);
   });
 
   test("a burst soon after a surge", async () => {

@@ -31,6 +31,7 @@ export class ModelNode {
   readonly time = new VirtualTime({ drain: nextTurn });
   readonly telemetry = new RecordingTelemetry();
   readonly shedder: LoadShedder;
+  isAfterPause = false;
   readonly #clock = this.time.clock();
   readonly #costMs: number;
   readonly #latencyMs: number;
@@ -48,6 +49,7 @@ export class ModelNode {
         clock: this.#clock,
         telemetry: this.telemetry,
         connections: () => this.#connections,
+        isAfterPause: () => this.isAfterPause,
         utilisation: () => Number(this.#freeAt > this.#clock.now()),
       },
     );
