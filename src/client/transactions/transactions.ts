@@ -17,6 +17,7 @@ import {
   newDeadline,
   retryConflicts,
   ROUNDS_MAX,
+  WRITE_SHARE,
   type Deadline,
 } from "../updating/conflict-retries.ts";
 import { TransactionBuilder, type CommitOptions } from "./builder.ts";
@@ -131,13 +132,13 @@ export class Transactions {
       return ended;
     } catch (error) {
       if (!isOvertaken(error)) throw error;
-      const leftMs = Math.max(0, first.leftMs());
-      const tookMs = limits.timeoutMs - leftMs;
+      const tookMs = limits.timeoutMs - first.leftMs();
+      const leftMs = first.leftMs() - limits.timeoutMs * WRITE_SHARE;
       if (roundsMax <= 1) throw contention(error, { what, rounds: 1, ms: tookMs });
       if (backoff.isFree || this.#contended.size > CONTENDED_KEYS_MAX) this.#contended.clear();
       for (const { path } of last.keys) this.#contended.add(path);
       await sleep(backoff.lose({ tookMs, lostMs: tookMs, leftMs }), limits.signal);
-      const spent = { rounds: 1, ms: limits.timeoutMs - first.leftMs() };
+      const spent = { rounds: 1, ms: limits.timeoutMs - first.leftMs(), lostMs: tookMs };
       const changed = last.keys[error.data.index ?? 0]?.path ?? "";
       const rounds = { ...limits, what, roundsMax, spent };
       return this.#retrying.run(changed, { ...limits, access: "write" }, () =>

@@ -9,7 +9,7 @@ export const ROUNDS_MAX = 100;
  * After a conflict, no write is sent in this last share of the timeout. The deadline could cut it short, and turn a
  * loser's `not-applied` into `unknown`.
  */
-const WRITE_SHARE = 0.2;
+export const WRITE_SHARE = 0.2;
 
 /** The deadline that all calls of all rounds share. It starts with the first request. */
 export interface Deadline {
@@ -24,7 +24,7 @@ interface Rounds {
   readonly roundsMax?: number | undefined;
   readonly signal?: AbortSignal | undefined;
   /** What a round that was lost before this call has used of the limits. */
-  readonly spent?: { readonly rounds: number; readonly ms: number };
+  readonly spent?: { readonly rounds: number; readonly ms: number; readonly lostMs: number };
 }
 
 export function newDeadline(timeoutMs: number, now: () => number, spentMs?: number): Deadline {
@@ -44,7 +44,7 @@ export async function retryConflicts<T>(
   const deadline = newDeadline(timeoutMs, now, spent?.ms);
   const { sharedStart } = deadline;
   let lostAt = spent === undefined ? -Infinity : now();
-  let lostMs = 0;
+  let lostMs = spent?.lostMs ?? 0;
   const leftMs = () => deadline.leftMs() - (lostAt === -Infinity ? 0 : timeoutMs * WRITE_SHARE);
   for (let round = 1 + (spent?.rounds ?? 0); ; round++) {
     const begunAt = now();

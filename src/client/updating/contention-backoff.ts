@@ -4,8 +4,8 @@ const GROWTH = 1.5;
 const DECAY = 0.75;
 const GAP_MS_MAX = 1_000;
 /** A loser pauses for up to this multiple of the time that it has lately lost. */
-const SPREAD = 3.5;
-const PAUSE_MS_MAX = 2_000;
+const SPREAD = 4;
+const PAUSE_MS_MAX = 3_000;
 
 /**
  * Reduces contention between clients that update the same key. Of several concurrent writers only one succeeds, so each
@@ -42,7 +42,7 @@ export class ContentionBackoff {
   lose({ tookMs, lostMs, leftMs }: Record<"tookMs" | "lostMs" | "leftMs", number>): number {
     this.#gapMs = Math.min(GAP_MS_MAX, this.#gapMs + GROWTH * tookMs);
     const spareMs = Math.max(0, leftMs - tookMs);
-    return this.#random() * Math.min(SPREAD * lostMs, spareMs / 2, PAUSE_MS_MAX);
+    return this.#random() * Math.min(SPREAD * lostMs, spareMs, PAUSE_MS_MAX);
   }
 
   win(now: number): void {

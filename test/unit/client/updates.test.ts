@@ -103,14 +103,14 @@ test("the backoff between updates grows after conflicts and shrinks after succes
   // `isFree` means that no backoff is left.
   const backoff = new ContentionBackoff(() => 0.5);
   expect([backoff.begin(0), backoff.isFree]).toEqual([0, true]);
-  expect(backoff.lose({ tookMs: 40, lostMs: 40, leftMs: 5_000 })).toBe(70);
+  expect(backoff.lose({ tookMs: 40, lostMs: 40, leftMs: 5_000 })).toBe(80);
   backoff.win(1_000);
   // The success shrinks the backoff of 60 ms to three quarters.
   expect(backoff.begin(1_000)).toBe(45);
   // 30 of those 45 ms have passed.
   expect(backoff.begin(1_030)).toBe(15);
   // An update that is running out of time retries sooner.
-  expect(backoff.lose({ tookMs: 40, lostMs: 40, leftMs: 100 })).toBe(15);
+  expect(backoff.lose({ tookMs: 40, lostMs: 40, leftMs: 100 })).toBe(30);
   while (!backoff.isFree) backoff.win(2_000);
   expect(backoff.begin(2_000)).toBeLessThan(1);
 });
