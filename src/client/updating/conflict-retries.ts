@@ -6,8 +6,8 @@ import type { ContentionBackoff } from "./contention-backoff.ts";
 /** High, so that the timeout normally ends the rounds first. */
 export const ROUNDS_MAX = 100;
 /**
- * After a conflict, no write is sent in this last share of the timeout. The deadline could cut it short, and turn a
- * loser's `not-applied` into `unknown`.
+ * No round begins in this last share of the timeout, and after two conflicts no write is sent in it. The deadline could
+ * cut it short, and turn a loser's `not-applied` into `unknown`. One conflict is no crowd, and the function may be slow.
  */
 export const WRITE_SHARE = 0.2;
 
@@ -49,7 +49,7 @@ export async function retryConflicts<T>(
   for (let round = 1 + (spent?.rounds ?? 0); ; round++) {
     const begunAt = now();
     try {
-      const result = await runRound({ sharedStart, leftMs });
+      const result = await runRound(round <= 2 ? deadline : { sharedStart, leftMs });
       backoff.win(now());
       return result;
     } catch (error) {

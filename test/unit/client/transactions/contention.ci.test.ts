@@ -113,3 +113,16 @@ test("the buyers whom a key cannot serve within their timeout get contention, an
   expect(new Set(codes)).toEqual(new Set(["contention"]));
   expect(await cluster.run(readAll(cluster.node(1), ["stock"]))).toEqual([`${960 + codes.length}`]);
 });
+
+test("a function that takes 2.2 s commits after one conflict, within the default timeout", async () => {
+  const { cluster } = await openShop(1);
+  let rounds = 0;
+  const slow = connect(cluster, cluster.node(1).operations).transact(async (tx) => {
+    await tx.get("stock");
+    if (++rounds === 1) await cluster.node(2).put("stock", "5");
+    await new Promise<void>((resolve) => cluster.time.after(2_200, resolve));
+    tx.put("stock", "4");
+  }, {});
+  await cluster.run(slow);
+  expect(rounds).toBe(2);
+});
