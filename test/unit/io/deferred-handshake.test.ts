@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import { createServer, type AddressInfo } from "node:net";
+import { createServer, type AddressInfo, type Socket } from "node:net";
 import { connect } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
 import { Certificates } from "../../../src/node/io/certificates.ts";
@@ -10,6 +10,10 @@ import { eventually } from "../../support/eventually.ts";
 import { needs } from "../../support/needs.ts";
 import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
+
+async function firstBytes(socket: Socket): Promise<void> {
+  await eventually(() => expect(socket.bytesRead).toBeGreaterThan(0));
+}
 
 // A member whose workers are unavailable serves a connection like this.
 test.skipIf(!needs("openssl"))(
@@ -23,8 +27,7 @@ test.skipIf(!needs("openssl"))(
     );
     const server = certificates.createServer(
       { allowPlaintext: false, headersTimeout: 60_000, requestCert: false },
-      (socket, begin) =>
-        void eventually(() => expect(socket.bytesRead).toBeGreaterThan(0)).then(begin),
+      (socket, begin) => void firstBytes(socket).then(begin),
     );
     await using listener = createServer((socket) => server.emit("connection", socket.resume()));
     await once(listener.listen(0, "127.0.0.1"), "listening");
