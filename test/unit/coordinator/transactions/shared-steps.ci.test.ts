@@ -1,13 +1,17 @@
 import { expect, test } from "vitest";
 import { equalBytes } from "../../../../src/core/encoding/bytes.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
+import { Node } from "../../../../src/node/wiring/node.ts";
+import { previousReleaseNode } from "../../../support/previous-release/node.ts";
+import { needsPreviousReleases, RELEASE_0_9_0 } from "../../../support/previous-release/release.ts";
+import type { VirtualClusterOptions } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 import { inLockOrder, timeOf } from "./load.ts";
 import { lockedKeys, openStrong, put, readAll, transact } from "./support.ts";
 
 /** Ten transactions through n1, each with its primary there, and two keys whose proposer is n2. */
-async function open() {
-  const cluster = await openStrong();
+async function open(options?: VirtualClusterOptions) {
+  const cluster = await openStrong(options);
   const all = inLockOrder(120);
   const [near = [], far = []] = ["n1", "n2"].map((id) =>
     all.filter((key) => cluster.preferenceList(key)[0] === id),
@@ -47,3 +51,22 @@ test("a key that is busy for 400 ms delays the other transactions of its message
   await cluster.time.advance(50);
   expect(lockedKeys(cluster, keys)).toEqual([]);
 });
+
+test.skipIf(!needsPreviousReleases())(
+  "a proposer of release 0.9.0 gets each step alone",
+  async () => {
+    const old = await previousReleaseNode(RELEASE_0_9_0);
+    const { cluster, keys, send } = await open({
+      programs: { 1: old, 2: old, 3: old },
+      options: { finaliseAfterMs: 0 },
+    });
+    await cluster.untilFinalised();
+    await cluster.run(cluster.node(1).stop());
+    cluster.node(1).program = Node;
+    await cluster.run(cluster.node(1).start());
+    await cluster.time.advance(2_000);
+    await cluster.run(Promise.all(send()));
+    expect(cluster.requests.filter(({ kind }) => kind === "forward")).toHaveLength(40);
+    expect(new Set(await cluster.run(readAll(cluster.node(3), keys)))).toEqual(new Set(["v"]));
+  },
+);
