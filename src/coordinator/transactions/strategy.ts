@@ -4,7 +4,6 @@ import { FEATURES } from "../../core/releases/features.ts";
 import { compareBytes } from "../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { namesVersion } from "../../core/version/strong/condition.ts";
-import { PATIENCE_MS_MAX } from "../../core/version/strong/intent.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { StepModules } from "../intents/steps.ts";
 import { proposingOrder } from "../engine/replica-order.ts";
@@ -21,6 +20,8 @@ const BLOCKED_COMMITS_MAX = 2;
 const YIELDS_MAX = 4;
 /** After a conflict of a moved primary, the node moves none for this long. So contended workloads rarely pay for it. */
 const MOVE_PAUSE_MS = 1_000;
+/** Longer than the steps between two commits of a slow coordinator. */
+const COMMIT_MEMORY_MS = 10_000;
 
 /** How an attempt locks its keys. */
 export interface Strategy {
@@ -56,7 +57,7 @@ export class Strategies {
   /** How long this node's last commit step took; 0 if that was too long ago to say anything. */
   get commitMs(): number {
     const { at, ms } = this.#lastCommit;
-    return this.#modules.clock.now() - at < PATIENCE_MS_MAX ? ms : 0;
+    return this.#modules.clock.now() - at < COMMIT_MEMORY_MS ? ms : 0;
   }
 
   noteCommit(ms: number): void {

@@ -13,8 +13,8 @@ export const OVERLOAD: Readonly<Record<string, Mutant>> = {
   "everything-is-admitted": {
     breaks: "admission control starts every request at once",
     file: "src/node/http/overload/load-shedder",
-    find: "const lane = this.#laneOf(kind, slots);",
-    replace: "return work.start(work.timeoutMs); const lane = undefined;",
+    find: "this.#wasUsed = true;",
+    replace: "return work.start(work.timeoutMs);",
     checkers: ["liveness"],
     workload: "overload",
     seeds: 3,
