@@ -3,7 +3,7 @@ const GROWTH = 1.5;
 /** The factor by which the gap shrinks after a successful update. */
 const DECAY = 0.75;
 const GAP_MS_MAX = 1_000;
-/** A loser pauses for up to this multiple of the time that it has lately lost. */
+/** A loser pauses for up to this multiple of the time that it has recently lost. */
 const SPREAD = 4;
 const PAUSE_MS_MAX = 3_000;
 
