@@ -64,6 +64,22 @@ describe("the cluster configuration checker", () => {
     );
   });
 
+  test("accepts a lower R from a node of an earlier release, but only as it was requested", () => {
+    const finalisation = { release: "0.7.0", identity: "1f84b95bfc5bb2b9" } as const;
+    const lowerR = put({ r: 2 });
+    const verdictOn = (made: BucketChange, outcome: RequestedChange["outcome"]) =>
+      verdict({
+        seen: [
+          configAt("a", 0, { ...version2, finalisation }),
+          configAt("a", 2, { ...changedConfig(version2, made), finalisation }),
+        ],
+        requests: [{ change: lowerR, call: 1, outcome, clusterConfig: undefined }],
+      });
+    expect(verdictOn(lowerR, "unknown")).toBe("true");
+    expect(verdictOn(lowerR, "not-applied")).toBe("false");
+    expect(verdictOn(put({ r: 2, ttlSeconds: 7 }), "unknown")).toBe("false");
+  });
+
   test("reports two different configurations with the same version", () => {
     const other = changedConfig(INITIAL_CONFIG, setTtl);
     const requests = [raiseR, setTtl].map((change): RequestedChange => ({
