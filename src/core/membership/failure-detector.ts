@@ -35,6 +35,9 @@ const DEVIATION_SHARE_MIN = 0.25;
 /** How long a peer stays `late`. It may respond to heartbeats but not to reads, so one response does not clear it. */
 export const LATE_MS = 5_000;
 
+/** This many own stalls, each soon after the other, show a shortage of CPU time. Peers carry the same load. */
+const STARVED = { stallsMin: 3, gapMsMax: 2_000 };
+
 interface Request {
   readonly sentAt: number;
   /**
@@ -71,6 +74,8 @@ export class FailureDetector {
   #lateUntil = Number.NEGATIVE_INFINITY;
   /** When the last stall of the peer, or of this node, ended. Requests sent before that are ignored. */
   #stallEndedAt = Number.NEGATIVE_INFINITY;
+  /** This node's latest series of stalls. */
+  #ownStalls = { count: 0, lastAt: Number.NEGATIVE_INFINITY };
 
   constructor(options: FailureDetectorOptions) {
     this.#options = options;
@@ -164,10 +169,12 @@ export class FailureDetector {
       this.#silentSince = Math.min(now, this.#silentSince + stalledMs);
     }
     this.#stallEndedAt = now;
+    this.#ownStalls = { count: this.#ownStalls.count + 1, lastAt: now };
   }
 
   /** Must be called frequently, because only this method marks a peer as `silent`. */
   evaluate(now: number): void {
+    if (now - this.#ownStalls.lastAt > STARVED.gapMsMax) this.#ownStalls.count = 0;
     // Resetting an ended `late` lets `isUnsuspected` answer without a clock.
     if (now >= this.#lateUntil) this.#lateUntil = Number.NEGATIVE_INFINITY;
     if (this.#silentSince !== undefined && now - this.#silentSince > this.overdueAfterMs()) {
@@ -189,7 +196,9 @@ export class FailureDetector {
   /** How long a response may take before it is overdue. */
   overdueAfterMs(): number {
     const { peerSuspectAfterMinMs, peerSuspectAfterMaxMs } = this.#options;
-    if (this.#times.count < SAMPLES_MIN) return peerSuspectAfterMaxMs;
+    // A starved node has no current samples either, because it discards those that span a stall.
+    const isStarved = this.#ownStalls.count >= STARVED.stallsMin;
+    if (this.#times.count < SAMPLES_MIN || isStarved) return peerSuspectAfterMaxMs;
     const mean = this.#times.mean();
     const deviation = Math.max(this.#times.deviation(), mean * DEVIATION_SHARE_MIN);
     const overdue = mean + OVERDUE_DEVIATIONS * deviation;

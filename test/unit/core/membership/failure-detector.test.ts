@@ -308,6 +308,18 @@ describe("FailureDetector", () => {
     expect(detector.status(now + 5_100)).toBe("prompt");
   });
 
+  test("a node that keeps stalling gives the peer the maximum timeout, until its stalls end", () => {
+    const { detector, now } = warmedUp(1);
+    for (const afterMs of [200, 400, 600]) {
+      expect(detector.overdueAfterMs()).toBe(MIN_MS);
+      detector.discountStall(80, now + afterMs);
+      detector.evaluate(now + afterMs);
+    }
+    expect(detector.overdueAfterMs()).toBe(MAX_MS);
+    detector.evaluate(now + 3_000);
+    expect(detector.overdueAfterMs()).toBe(MIN_MS);
+  });
+
   test("a peer that stays unresponsive after a pause of the local node is still suspected", () => {
     const { detector, now } = warmedUp(1);
     detector.recordSent(now);
