@@ -8,7 +8,12 @@ export const SERVICE_MS = 12;
 /** One request stands for this many, so that a few hundred of them exceed the production limits. */
 const WEIGHT = 8;
 const TIMEOUT_MS_MAX = 2_000;
-const REQUESTER = { user: undefined, reusesConnection: true, isAbandoned: false };
+const REQUESTER = {
+  user: undefined,
+  reusesConnection: true,
+  hasClientClosed: false,
+  isAbandoned: false,
+};
 
 type KeyOperations = Pick<Operations, "read" | "write">;
 

@@ -18,9 +18,13 @@ export interface FinishedRequest {
 
 /** What has happened since the last update. */
 export interface Usage {
+  /** Requests wait in the kernel, where no latency shows them. */
+  readonly areTurnsTooLong: boolean;
   /** The most keys that were running at once. */
   readonly peak: number;
   readonly hasQueued: boolean;
+  /** Refusals then add a delay that no lower limit removes. */
+  readonly isOverloaded: boolean;
   /** The share of the time in which the event loop was busy. */
   readonly utilisation: number;
 }
@@ -80,20 +84,26 @@ export class AdaptiveLimit {
     sample.fastMs += keys * tookMs;
   }
 
-  update({ hasQueued, peak, utilisation }: Usage, now: Instant): void {
+  update(
+    { areTurnsTooLong, hasQueued, isOverloaded, peak, utilisation }: Usage,
+    now: Instant,
+  ): void {
     const { initial, min, targetDelayMs } = this.#options;
     const hasSpareTime = utilisation < SPARE.utilisationMax;
     const isIdle = utilisation < IDLE_UTILISATION;
-    this.#toleratedMs = targetDelayMs + (hasSpareTime ? SPARE.extraDelayMs : 0);
+    this.#toleratedMs = targetDelayMs + (hasSpareTime || isOverloaded ? SPARE.extraDelayMs : 0);
     const { failedLate, fast, fastMs, fastestMs, served, totalMs } = this.#sample;
     this.#sample = emptySample();
     if (served > 0) {
       this.#latencyMs = totalMs / served;
-      if (peak <= min || fastestMs < this.#baselineMs) this.#baselineMs = fastestMs;
+      if ((peak <= min && !areTurnsTooLong) || fastestMs < this.#baselineMs)
+        this.#baselineMs = fastestMs;
     }
     // With time to spare, timeouts come from locks or missing replicas, and a lower limit would only delay those errors.
     const judged = served + (hasSpareTime ? 0 : failedLate);
-    if (fast < judged * FAST_SHARE_MIN) {
+    if (areTurnsTooLong) {
+      this.#keys = Math.max(min, Math.floor(Math.min(this.#keys, peak) / 2));
+    } else if (fast < judged * FAST_SHARE_MIN) {
       const factor = Math.min(0.9, Math.max(0.5, this.targetMs / this.#latencyMs));
       this.#keys = Math.max(min, Math.floor(this.#keys * factor));
       this.#loweredAt = now;

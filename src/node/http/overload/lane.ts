@@ -1,7 +1,7 @@
 import { ByteBudget } from "../../../core/limits/byte-budget.ts";
 import { TenantShares, type Tenant } from "../../../core/limits/tenant-shares.ts";
 import type { Instant } from "../../../ports/clock.ts";
-import { AdaptiveLimit, type LimitOptions } from "./adaptive-limit.ts";
+import { AdaptiveLimit, type LimitOptions, type Usage } from "./adaptive-limit.ts";
 
 export interface Claim {
   readonly keys: number;
@@ -11,6 +11,11 @@ export interface Claim {
 interface Waiter {
   readonly since: Instant;
   readonly evict: () => void;
+}
+
+interface Interval extends Omit<Usage, "hasQueued" | "peak"> {
+  readonly elapsedMs: number;
+  readonly now: Instant;
 }
 
 /** The throughput is averaged over about this long. */
@@ -104,21 +109,13 @@ export class Lane {
     this.#window.leave(keys, user);
   }
 
-  update({
-    elapsedMs,
-    now,
-    utilisation,
-  }: {
-    elapsedMs: number;
-    now: Instant;
-    utilisation: number;
-  }): void {
+  update({ elapsedMs, now, ...usage }: Interval): void {
     const weight = Math.min(1, elapsedMs / THROUGHPUT_MS);
     const change = weight * (this.#released / elapsedMs - this.#keysPerMs);
     // Without a queue, a low throughput only shows a low demand.
     if (this.#hasQueued || change > 0) this.#keysPerMs += change;
     this.#usedUpdates = this.#peak === 0 ? 0 : this.#usedUpdates + 1;
-    this.limit.update({ hasQueued: this.#hasQueued, peak: this.#peak, utilisation }, now);
+    this.limit.update({ ...usage, hasQueued: this.#hasQueued, peak: this.#peak }, now);
     this.#peak = this.#running;
     this.#released = 0;
     this.#hasQueued = this.queued > 0;

@@ -38,6 +38,8 @@ const TIMED_OUT = refusal("timed out in the admission queue behind other request
 export interface Requester {
   readonly user: Tenant;
   readonly reusesConnection: boolean;
+  /** It may only have half-closed its connection. */
+  readonly hasClientClosed: boolean;
   readonly isAbandoned: boolean;
 }
 
@@ -107,6 +109,21 @@ export class LoadShedder {
 
   /** @throws what `work.start` throws, or KvError `overloaded` */
   run<T>(requester: Requester, work: Work<T>): Promise<T> {
+    if (requester.reusesConnection || !this.#detector.isOverloaded)
+      return this.#admit(requester, work);
+    return this.#admitUnlessClosed(requester, work);
+  }
+
+  /** A new connection may have waited in the kernel until its caller gave up. The next turn reads that close. */
+  async #admitUnlessClosed<T>(requester: Requester, work: Work<T>): Promise<T> {
+    const { clock } = this.#modules;
+    await new Promise<void>((resolve) => clock.soon(() => clock.soon(resolve)));
+    if (!requester.hasClientClosed) return this.#admit(requester, work);
+    this.#detector.count("stale");
+    return this.#reject(work, OVERLOADED);
+  }
+
+  #admit<T>(requester: Requester, work: Work<T>): Promise<T> {
     const { kind, slots = NO_SLOTS } = work;
     if (this.isRefusing(kind, requester, slots)) return this.#reject(work, OVERLOADED);
     const now = this.#modules.clock.now();
@@ -256,7 +273,9 @@ export class LoadShedder {
     this.#observedCount = 0;
     for (const one of finished) one.lane.release(one);
     this.#connections.served(finished.length);
-    if (this.#connections.beginHandshake() || this.#refusals.length > 0) this.#endTurnSoon();
+    const hasBegun = this.#connections.beginHandshake();
+    if (hasBegun || this.#connections.mayBePending || this.#refusals.length > 0)
+      this.#endTurnSoon();
   };
 
   #startUpdates(now: Instant): void {
@@ -277,10 +296,12 @@ export class LoadShedder {
     const isOverloaded = this.#detectOverload(lanes, now);
     const elapsedMs = Math.max(UPDATE_MS, now - this.#updatedAt);
     const utilisation = this.#modules.utilisation();
+    // In overload, refusals make the turns long, and lower limits would only leave more time for those.
+    const areTurnsTooLong = !isOverloaded && this.#connections.areStuck(now, elapsedMs);
     for (const lane of lanes) {
       const overdueMs = this.#detector.waitMs + 2 * lane.limit.targetMs;
       lane.evictQueuedBefore(now - (isOverloaded ? overdueMs : requestTimeoutMaxMs));
-      lane.update({ elapsedMs, now, utilisation });
+      lane.update({ areTurnsTooLong, elapsedMs, isOverloaded, now, utilisation });
     }
     this.#connections.update(now, requestTimeoutMaxMs);
     telemetry.metrics.queuedRequests.with().set(lanes.reduce((sum, one) => sum + one.queued, 0));

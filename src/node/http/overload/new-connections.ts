@@ -15,6 +15,8 @@ const HANDSHAKES = { perRequest: 0.1, perUpdate: 6, savedMax: 16, queuedMax: 16,
 const RARE = { max: 8, withinMs: 1_000 };
 /** So many new connections between two updates show that clients have more requests than connections. */
 const SHORTAGE_ACCEPTS_MIN = 4;
+/** The kernel's queue is stuck if it has not been empty for `forMs`, and turns take longer than `turnMs`. */
+const STUCK = { forMs: 300, turnMs: 25 };
 
 /**
  * Brings new connections out of the kernel's queue, where their delay is invisible and a health probe waits with them.
@@ -29,6 +31,8 @@ export class NewConnections {
   #countedFrom: Instant = -Infinity;
   #handshakeBudget = 0;
   #hasAccepted = false;
+  /** Every turn since has accepted a connection. */
+  #pendingSince: Instant | undefined;
   /** Since the last update, and in the interval before. */
   #accepts = 0;
   #previousAccepts = 0;
@@ -56,11 +60,23 @@ export class NewConnections {
 
   /** To be called once at the end of a turn. @returns whether the next turn belongs to new connections */
   takeNextTurn(now: Instant): boolean {
+    this.#pendingSince = this.#hasAccepted ? (this.#pendingSince ?? now) : undefined;
     if (!this.#hasAccepted) return false;
     this.#hasAccepted = false;
     if (now - this.#priorityFrom >= PRIORITY.everyMs) this.#priorityFrom = now;
     const forMs = this.#detector.isOverloaded ? PRIORITY.forMsInOverload : PRIORITY.forMs;
     return now - this.#priorityFrom < forMs;
+  }
+
+  /** Only a turn that accepts nothing shows that the kernel's queue is empty. */
+  get mayBePending(): boolean {
+    return this.#pendingSince !== undefined;
+  }
+
+  /** @param elapsedMs since the last update */
+  areStuck(now: Instant, elapsedMs: number): boolean {
+    const pendingMs = now - (this.#pendingSince ?? now);
+    return pendingMs >= STUCK.forMs && elapsedMs > this.#accepts * STUCK.turnMs;
   }
 
   /** In overload the newest goes first, because its client is the likeliest to still need it. @returns whether one began */

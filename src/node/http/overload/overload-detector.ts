@@ -43,7 +43,8 @@ interface Reading {
   readonly delayMs: number;
 }
 
-type RequestEvent = "finished" | "abandoned" | "refused";
+/** `stale` requests are refused because their callers had left before they were read. No longer queue would help them. */
+type RequestEvent = "finished" | "abandoned" | "refused" | "stale";
 
 /**
  * Tells overload from a backlog that limits itself.
@@ -127,14 +128,17 @@ export class OverloadDetector {
 
   /** @returns whether the node has been falling behind for too long */
   #endSample({ at: now, delayMs }: Reading): boolean {
-    const { abandoned, finished, growth, refused, returned } = this.#sample;
+    const { abandoned, finished, growth, refused, returned, stale } = this.#sample;
     const tolerated = finished * EXCESS_SHARE;
     const isGivenUp = abandoned > tolerated;
     this.#sample = emptySample();
     this.#sampledAt = now;
     if (this.#isOverloaded && refused > 0) this.#confirmedAt = now;
+    // A trial would take the rest of the kernel's queue for a new surge.
+    if (stale > tolerated) this.#provenAt = now;
     if (returned > tolerated) this.#returnedAt = now;
-    const stepMs = refused < finished * MILD_REFUSED_SHARE ? WAIT_MS.step : -WAIT_MS.step / 2;
+    const stepMs =
+      refused - stale < finished * MILD_REFUSED_SHARE ? WAIT_MS.step : -WAIT_MS.step / 2;
     const waitMs = Math.max(WAIT_MS.min, Math.min(WAIT_MS.max, this.#waitMs + stepMs));
     this.#waitMs = this.#isOverloaded && !isGivenUp ? waitMs : WAIT_MS.min;
     if (delayMs < STANDING_MS) {
@@ -165,5 +169,5 @@ function isFlood(readings: readonly Reading[]): boolean {
 }
 
 function emptySample(): Record<RequestEvent | "growth" | "returned", number> {
-  return { growth: 0, refused: 0, returned: 0, finished: 0, abandoned: 0 };
+  return { growth: 0, refused: 0, returned: 0, finished: 0, abandoned: 0, stale: 0 };
 }

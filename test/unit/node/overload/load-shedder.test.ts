@@ -43,6 +43,19 @@ describe("callers that do not wait for each other", () => {
     expect(succeeded(calls, 10, 60).length).toBeGreaterThan(0.95 * 200 * 50);
   });
 
+  test("leave connections in the kernel's queue whose requests do not start, and fail no others", async () => {
+    const node = new ModelNode({ perSecond: 200 });
+    await node.run(node.openLoop(600, 13, { patienceMs: 3_000 }));
+    const [stale, live] = await node.run(
+      Promise.all([
+        node.openLoop(300, 5, { isStale: true, neverReuses: true }),
+        node.openLoop(100, 5),
+      ]),
+    );
+    expect(resultsOf(stale)).toEqual(["refused"]);
+    expect(resultsOf(live)).toEqual(["ok"]);
+  });
+
   test("are refused within 800 ms if they open 2,000 connections a second", async () => {
     const node = new ModelNode({ perSecond: 2_000 });
     expect(resultsOf(await node.run(node.openLoop(4_000, 0.8)))).toContain("refused");

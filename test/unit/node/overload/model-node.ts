@@ -16,6 +16,8 @@ export interface CallOptions {
   /** Requests for the hot key take turns, 10 ms each. */
   readonly isForHotKey?: boolean;
   readonly neverReuses?: boolean;
+  /** The caller has left before the node reads the request. */
+  readonly isStale?: boolean;
 }
 
 export interface Call {
@@ -80,6 +82,7 @@ export class ModelNode {
     const requester = {
       user,
       reusesConnection,
+      hasClientClosed: options.isStale === true,
       get isAbandoned() {
         return clock.now() - call.sentAt > patienceMs;
       },
