@@ -81,7 +81,7 @@ export const COMMANDS: readonly BenchCommand[] = [
       "--stores lww,strong,etcd",
       "--factors 0.5,1,2,4,10",
       "--seconds 12",
-      "--cores 0.15",
+      "--cores 0.3",
       "--write",
     ],
   },

@@ -121,7 +121,7 @@ export class Lineup implements AsyncDisposable {
 
   /** One HTTP request for each write, on the keys that `kvClient` has stored in the `strong` bucket. */
   async requests(name: string, nodes: Nodes, write: "put" | "transaction"): Promise<Driven> {
-    const options = { endpoints: nodes.urls, autoBatch: false };
+    const options = { endpoints: nodes.urls, autoBatch: false, ...nodes.credentials };
     const client = {
       library: "KvClient",
       module: nodes.client,

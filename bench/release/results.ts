@@ -26,7 +26,14 @@ export const NAMES = {
 export type Series = Readonly<
   Partial<
     Record<
-      "tlsSingle" | "tlsBatched" | "concurrent" | "single" | "batched" | "lone",
+      | "tlsSingle"
+      | "tlsBatched"
+      | "tlsLone"
+      | "tlsTransactions"
+      | "concurrent"
+      | "single"
+      | "batched"
+      | "lone",
       readonly Sample[]
     >
   >

@@ -64,16 +64,17 @@ export async function run(options: ReleaseOptions, newLineup: () => Lineup): Pro
   return { machine, options, versions, series };
 }
 
-/** One cluster of each store serves both single requests and batched calls. */
+/** One cluster of each store serves all loads of the performance page. */
 async function withTls(lineup: Lineup, { rounds, quick }: ReleaseOptions): Promise<Series> {
   progress("TLS: starting");
   const credentials = await lineup.credentials();
   const etcd = await lineup.etcd(credentials);
   const nodes = await lineup.secureNodes(credentials);
+  const grpc = await fastestGrpc(lineup, etcd, { mixes: [PUT, GET, YCSB_A], quick });
   const clients = [
     await lineup.kvClient(NAMES.lww, nodes, "lww"),
     await lineup.kvClient(NAMES.strong, nodes, "strong"),
-    await fastestGrpc(lineup, etcd, { mixes: [PUT, GET, YCSB_A], quick }),
+    grpc,
   ];
   const singles = [
     await lineup.https(NAMES.lww, nodes, "lww"),
@@ -100,11 +101,18 @@ async function withTls(lineup: Lineup, { rounds, quick }: ReleaseOptions): Promi
     }
     return samples;
   };
-  return {
+  const series = {
     tlsSingle: await mixByMix(singles, [PUT, GET], CONNECTIONS),
-    // New keys go last, because they evict the others from the caches.
+    tlsLone: await mixByMix(singles, [PUT, GET], 1),
+    // New keys evict the others from the caches, so only a warm-up may follow them.
     tlsBatched: await mixByMix(clients, [PUT, GET, YCSB_A, INSERT], CALLS_IN_FLIGHT),
   };
+  const transactions = [
+    await lineup.requests(NAMES.transaction, nodes, "transaction"),
+    lineup.grpc(NAMES.txn, etcd, grpc.urls, "Txn"),
+  ];
+  await warmUp(transactions, { writes: writes / 4, connections: CALLS_IN_FLIGHT });
+  return { ...series, tlsTransactions: await mixByMix(transactions, [PUT], CALLS_IN_FLIGHT) };
 }
 
 /** All stores share one series of rounds, so that each has one rate. */

@@ -1,4 +1,4 @@
-/** The results as Markdown. A figure is the median of the rounds; a ratio is the median and range of their ratios. */
+/** The results as Markdown. A figure is the median of the rounds; a ratio divides two such figures. */
 import { PREVIOUS_COMMIT, PREVIOUS_VERSION } from "../../test/support/previous-release/release.ts";
 import { median } from "../median.ts";
 import { markdownTable } from "../report/table.ts";
@@ -33,6 +33,8 @@ export function blocksOf(results: Results): Readonly<Record<string, string>> {
   const {
     tlsSingle = [],
     tlsBatched = [],
+    tlsLone = [],
+    tlsTransactions = [],
     concurrent = [],
     single = [],
     batched = [],
@@ -47,6 +49,8 @@ export function blocksOf(results: Results): Readonly<Record<string, string>> {
       ["GET", GET],
     ]),
     "tls-batched": workloadTable(tlsBatched, NAMES.grpc, BATCHED_WORKLOADS),
+    "tls-lone": latencyTable(tlsLone),
+    "tls-transactions": transactionsTable(tlsTransactions),
     etcd: workloadTable(concurrent, NAMES.grpc, BATCHED_WORKLOADS),
     transactions: transactionsTable(concurrent),
     clients: clientsTable(concurrent),
@@ -116,6 +120,14 @@ function workloadTable(
   ]);
 }
 
+function latencyTable(samples: readonly Sample[]): string {
+  const columns = [PUT, GET].flatMap((mix): readonly Column[] => [
+    [`${mix.name}, median ms`, cell(samples, mix, "p50Ms")],
+    ["÷ etcd", ratioCell(samples, mix, "p50Ms", () => NAMES.gateway)],
+  ]);
+  return tableOf(samples, [NAMES.gateway, NAMES.strong, NAMES.lww], columns);
+}
+
 function transactionsTable(samples: readonly Sample[]): string {
   const { txn, transaction, unbatched } = NAMES;
   return tableOf(
@@ -123,6 +135,7 @@ function transactionsTable(samples: readonly Sample[]): string {
     [unbatched, transaction, txn],
     [
       ["calls/s", cell(samples, PUT, "perSecond")],
+      ["÷ etcd", ratioCell(samples, PUT, "perSecond", () => txn)],
       ["CPU µs per call", cell(samples, PUT, "serverMicros")],
       ["CPU ÷ single PUT", ratioCell(samples, PUT, "serverMicros", () => unbatched)],
     ],
@@ -182,7 +195,7 @@ function cell(samples: readonly Sample[], { name: mix }: Mix, figure: Figure): C
   };
 }
 
-/** Ratios within a round cancel the machine's drift between rounds. */
+/** The ratio of the medians, and the range of the ratios within a round. */
 function ratioCell(
   samples: readonly Sample[],
   { name: mix }: Mix,
@@ -192,17 +205,18 @@ function ratioCell(
   return (contender) => {
     const reference = seriesOf(samples, { contender: referenceOf(contender), mix });
     if (reference.length === 0 || referenceOf(contender) === contender) return "";
-    const ratios = seriesOf(samples, { contender, mix }).map(
+    const own = seriesOf(samples, { contender, mix });
+    const medianOf = (some: readonly Sample[]): number => median(some.map((it) => it[figure]));
+    const ratios = own.map(
       (sample, round) => sample[figure] / (reference[round]?.[figure] ?? Number.NaN),
     );
-    return ratiosText(ratios);
+    return ratiosText(ratios, medianOf(own) / medianOf(reference));
   };
 }
 
-/** The median and the range. */
-export function ratiosText(ratios: readonly number[]): string {
+export function ratiosText(ratios: readonly number[], typical: number = median(ratios)): string {
   const [least, most] = [Math.min(...ratios), Math.max(...ratios)];
-  return `${median(ratios).toFixed(2)} (${least.toFixed(2)}–${most.toFixed(2)})`;
+  return `${typical.toFixed(2)} (${least.toFixed(2)}–${most.toFixed(2)})`;
 }
 
 /** Three significant digits, which is more than two runs agree on. */

@@ -4,6 +4,8 @@ import { rawAround, type HttpTarget } from "../load/template.ts";
 import { randomText } from "../load/values.ts";
 
 const TIMEOUT_MS = 3_000;
+/** Many times what the servers' kernel queues hold. With more, the caller would run out of ports and CPU time. */
+const PENDING_MAX = 8_192;
 
 /**
  * Sends PUTs as stock HTTP libraries do: a request that finds no free connection opens one, and closes it if no
@@ -36,6 +38,7 @@ export function openGrowingPool(
       const server = servers[sent++ % servers.length];
       if (server === undefined) throw new Error("a target has a server");
       while (server.free.at(-1)?.destroyed === true) server.free.pop();
+      if (server.free.length === 0 && pending.size >= PENDING_MAX) return Promise.resolve("unsent");
       const socket = server.free.pop() ?? open(server);
       const [before, between, after] = server.text;
       socket.write(before + key + between + randomText(put.valueChars ?? 0) + after, "latin1");

@@ -57,7 +57,7 @@ async function main(): Promise<void> {
       stores: { type: "string", default: "lww,strong,etcd" },
       factors: { type: "string", default: "0.5,1,2,4,10" },
       seconds: { type: "string", default: "12" },
-      cores: { type: "string", default: "0.15" },
+      cores: { type: "string", default: "0.3" },
       write: { type: "boolean", default: false },
     },
   });

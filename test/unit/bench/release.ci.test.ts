@@ -43,14 +43,14 @@ function resultsOf(samples: readonly Sample[]): Results {
   };
 }
 
-test("a ratio is the median of the rounds' ratios (4, 1 and 9), not the ratio of the medians (2)", () => {
+test("a ratio divides the two medians beside it, and has the range of the rounds' ratios (4, 1 and 9)", () => {
   const samples = [
     ...rounds(NAMES.strong, [1_000, 2_000, 9_000]),
     ...rounds(NAMES.grpc, [250, 2_000, 1_000]),
     ...rounds(NAMES.lww, [500, 4_000, 2_000], { serverMicros: 30 }),
   ];
   expect(blocksOf(resultsOf(samples))["tls-batched"]?.replaceAll(/ +/g, " ")).toContain(
-    "| uniform writes | 1,000 | 2,000 | 4.00 (1.00–9.00) | 2,000 | 2.00 (2.00–2.00) | 70 / 70 / 30 |",
+    "| uniform writes | 1,000 | 2,000 | 2.00 (1.00–9.00) | 2,000 | 2.00 (2.00–2.00) | 70 / 70 / 30 |",
   );
 });
 
