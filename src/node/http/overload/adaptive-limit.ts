@@ -69,6 +69,11 @@ export class AdaptiveLimit {
     return this.#baselineMs + this.#toleratedMs;
   }
 
+  /** By how much the latest requests missed the target. */
+  get excessMs(): number {
+    return this.#latencyMs - this.targetMs;
+  }
+
   observe({ isServed, keys, startedAt, timeoutMs }: FinishedRequest, now: Instant): void {
     if (isServed) this.#progressAt = now;
     if (startedAt < this.#loweredAt) return;
@@ -96,7 +101,7 @@ export class AdaptiveLimit {
     this.#sample = emptySample();
     if (served > 0) {
       this.#latencyMs = totalMs / served;
-      if ((peak <= min && !areTurnsTooLong) || fastestMs < this.#baselineMs)
+      if ((peak <= min && !areTurnsTooLong && !isOverloaded) || fastestMs < this.#baselineMs)
         this.#baselineMs = fastestMs;
     }
     // With time to spare, timeouts come from locks or missing replicas, and a lower limit would only delay those errors.

@@ -27,7 +27,9 @@ export type RequestKind = keyof typeof LANES;
 
 const UPDATE_MS = 100;
 /** A connection is read again only after its response, so this also limits how many requests the next turn parses. */
-const REFUSALS_PER_TURN = 64;
+const REFUSALS_PER_TURN = { usual: 64, whileLate: 16 };
+/** A request takes a dozen turns or more. If started ones are this late, refusals give way, so that they do not time out. */
+const LATE_MS = 300;
 const NO_SLOTS: KeySlots = [];
 
 // Shared, because a stack trace costs more than the rest of a refusal.
@@ -94,6 +96,7 @@ export class LoadShedder {
   #finished: Finished[] = [];
   #observedCount = 0;
   readonly #refusals: ((error: KvError) => void)[] = [];
+  #refusalsPerTurn = REFUSALS_PER_TURN.usual;
   #isTurnEnding = false;
   #timer: Timer | undefined;
   #updatedAt: Instant = 0;
@@ -267,7 +270,7 @@ export class LoadShedder {
     this.#isTurnEnding = false;
     for (const one of finished.slice(this.#observedCount)) one.lane.limit.observe(one, now);
     this.#observedCount = finished.length;
-    for (const respond of this.#refusals.splice(0, REFUSALS_PER_TURN)) respond(OVERLOADED);
+    for (const respond of this.#refusals.splice(0, this.#refusalsPerTurn)) respond(OVERLOADED);
     if (this.#connections.takeNextTurn(now)) return this.#endTurnSoon();
     this.#finished = [];
     this.#observedCount = 0;
@@ -303,6 +306,8 @@ export class LoadShedder {
       lane.evictQueuedBefore(now - (isOverloaded ? overdueMs : requestTimeoutMaxMs));
       lane.update({ areTurnsTooLong, elapsedMs, isOverloaded, now, utilisation });
     }
+    const isLate = lanes.some(({ isUsed, limit }) => isUsed && limit.excessMs > LATE_MS);
+    this.#refusalsPerTurn = REFUSALS_PER_TURN[isLate ? "whileLate" : "usual"];
     this.#connections.update(now, requestTimeoutMaxMs);
     telemetry.metrics.queuedRequests.with().set(lanes.reduce((sum, one) => sum + one.queued, 0));
     if (isOverloaded || this.#connections.delayMs(now) > 0) this.#endTurnSoon();
