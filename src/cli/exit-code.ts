@@ -44,7 +44,6 @@ export class CliError extends Error {
   }
 }
 
-/** The process was interrupted by a signal. */
 export class Interrupted extends Error {
   override readonly name = "Interrupted";
   /** Id of the write that was in flight. */

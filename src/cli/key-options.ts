@@ -10,7 +10,6 @@ import type { KvCommand } from "./kv-command.ts";
 import { SETTINGS, docOf, wholeNumberOf } from "./settings/table.ts";
 import { ADAPTIVE, type Concurrency } from "./rows/concurrency.ts";
 
-/** Flags of the commands that read or write keys. */
 export interface KeyFlags extends GlobalFlags {
   readonly bucket: string;
   readonly timeout?: number;
@@ -77,7 +76,6 @@ export function addWriteOptions(command: KvCommand): KvCommand {
     );
 }
 
-/** Options of a command that writes one key. */
 export function addSingleWriteOptions(command: KvCommand): KvCommand {
   return addUpdateOptions(addWriteOptions(command)).option(
     "--causal-context <CONTEXT>",
@@ -159,7 +157,6 @@ export function ttlSeconds(text: string): number {
   throw new InvalidArgumentError(`It must be ${TTL_FORM}.`);
 }
 
-/** Turns the parser of a node option into that of a flag. */
 export function flagParser<T>(parse: (text: string) => T): (text: string) => T {
   return (text) => {
     try {

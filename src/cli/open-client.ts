@@ -31,7 +31,6 @@ export async function openClient(
   }
 }
 
-/** Reads the files that the flags name. */
 export async function credentialsOf(flags: EndpointFlags): Promise<ClientCredentials> {
   const { tokenFile } = flags;
   const files = [flags.ca, flags.cert, flags.key, tokenFile];

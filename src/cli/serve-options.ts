@@ -14,7 +14,6 @@ import { KvError } from "../core/errors.ts";
 import { parseFileJson, withoutExcerpt } from "../core/encoding/file-json.ts";
 import { parseConfig, type OptionTexts } from "../core/config/parse-config.ts";
 
-/** One flag for each row of the option table. */
 export function addOptionTable(command: Command): void {
   for (const name of OPTION_NAMES) {
     const { placeholder, internal = false } = OPTIONS[name];

@@ -15,7 +15,6 @@ export function measureRead(
   }
 }
 
-/** Records the size of the value, and whether the write is a retry. */
 export function measureWrite(
   attempt: number,
   content: WriteRequest["content"],

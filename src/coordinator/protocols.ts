@@ -4,7 +4,6 @@ import type { Protocol } from "./protocol.ts";
 import { SIBLINGS } from "./siblings/siblings.ts";
 import { STRONG } from "./strong/strong.ts";
 
-/** The replication protocol for each bucket mode. */
 export const PROTOCOLS: Readonly<Record<Mode, Protocol>> = {
   lww: LWW,
   siblings: SIBLINGS,

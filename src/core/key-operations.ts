@@ -3,7 +3,6 @@ import type { Update } from "./version/update.ts";
 import type { Content } from "./version/version.ts";
 
 interface Definition {
-  /** The HTTP method that selects the operation. */
   readonly method: string;
   /** Its `op` label in metrics and logs. */
   readonly label: string;
@@ -81,7 +80,6 @@ export function isKeyOperation(name: unknown): name is KeyOperation {
   return typeof name === "string" && Object.hasOwn(KEY_OPERATIONS, name);
 }
 
-/** A write with neither content nor an update is a delete. */
 export function labelOfWrite(
   content: Content | undefined,
   update: Update | undefined,

@@ -30,7 +30,6 @@ const BUCKET_OFFSET = 3;
 const BEGINS_NAME = mayFollow("");
 const CONTINUES_NAME = mayFollow("a");
 
-/** A bucket's name, and how it places its keys. */
 export interface PlacedBucket {
   readonly bucket: BucketName;
   /**
@@ -50,7 +49,6 @@ export function recordKey(bucket: BucketName, key: Key, partitionSegments?: numb
   return setPartition(bytes, hashedPartition(bytes, BUCKET_OFFSET + bucket.length)) as RecordKey;
 }
 
-/** The partition of all keys with this partition key. */
 export function partitionOfPartitionKey(
   { bucket, partitionSegments }: PlacedBucket,
   partitionKey: Uint8Array,

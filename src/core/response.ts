@@ -14,7 +14,6 @@ export const REFUSALS = [
   "overloaded",
   /** Sender and replica have different versions (epochs) of the partition layout, or of the cluster configuration. */
   "epoch-mismatch",
-  /** The replica is stopping. */
   "stopping",
   /** The replica's record for this key is corrupt and not yet repaired, so it counts in no quorum. */
   "damaged-record",
@@ -108,7 +107,6 @@ export type OnGroupResponse<T> = (response: GroupResponse<T>) => void;
 /** Stands in for a key that a group response has left out. */
 const MISSING: Failure = { kind: "unknown", reason: "damaged-answer" };
 
-/** The response for the key at this index of the request. */
 export function responseAt<T>(response: GroupResponse<T>, at: number): ReplicaResponse<T> {
   return response.kind === "ok" ? (response.value[at] ?? MISSING) : response;
 }

@@ -1,4 +1,3 @@
-/** Why a TLS connection failed. */
 interface TlsFailure {
   /** `untrusted`: the other side's certificate; `own`: this side's files; `protocol`: all else. */
   readonly kind: "untrusted" | "own" | "protocol";

@@ -104,7 +104,6 @@ function countsOf(bucket: Sizes, situation: Situation): Counts {
   };
 }
 
-/** What clients can do with the keys of one partition. */
 export interface PartitionAvailability {
   readonly isReadable: boolean;
   readonly isWritable: boolean;

@@ -12,7 +12,6 @@ import {
   soleCopyWarning,
 } from "./removal-advice.ts";
 
-/** One member's view of another. */
 interface PeerView {
   readonly from: string;
   readonly to: string;

@@ -63,7 +63,6 @@ function computeLayout(status: ClusterStatus): Layout | undefined {
   }
 }
 
-/** The layout that would result from applying this plan. */
 export function plannedLayout(
   { epoch, fullMembers: members, kept }: Layout,
   { dead, stage, to }: Pick<Plan, "dead" | "stage" | "to">,

@@ -14,7 +14,6 @@ export function newestOf(statuses: readonly ClusterStatus[]): ClusterStatus | un
     .toSorted((a, b) => b.documentVersion - a.documentVersion)[0];
 }
 
-/** The goal of a rebalance and its progress. */
 interface Progress {
   readonly wanted: string;
   readonly standing: string;
@@ -28,7 +27,6 @@ export function progressOf(statuses: readonly ClusterStatus[]): Progress | undef
   return { wanted: goalOf(newest, transfer), standing: stateOf(statuses, newest, transfer) };
 }
 
-/** `progressOf` on one line. */
 export function progressText(statuses: readonly ClusterStatus[]): string | undefined {
   const progress = progressOf(statuses);
   return progress && `${progress.wanted}: ${progress.standing}`;

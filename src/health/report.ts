@@ -24,7 +24,6 @@ export interface Problem {
   readonly advice: string;
 }
 
-/** Attributes problems to a node. */
 export function about(node: string, problems: readonly Problem[]): readonly Problem[] {
   return problems.map((problem) => ({ node, ...problem }));
 }

@@ -79,7 +79,6 @@ export function upgradeNotes(statuses: readonly ClusterStatus[]): readonly strin
     : [`An upgrade is in progress. ${sides.join(", ")}: ${advice(members, next)}.`];
 }
 
-/** Reports coordinator-only nodes on a release that no member runs. */
 export function coordinatorReleaseNotes(statuses: readonly ClusterStatus[]): readonly string[] {
   const releases = upgradeOf(statuses).members.flatMap(({ release }) => release ?? []);
   return statuses
@@ -126,7 +125,6 @@ export function rollbackAdvice(status: UpgradeStatus): string {
     : `Any of them can roll back to ${previous} until ${timeText(finalAt)}, when the upgrade becomes final automatically; \`kv upgrade finalise --yes\` makes it final now.`;
 }
 
-/** Formats an ISO time to the minute. */
 export function timeText(time: string): string {
   return `${time.slice(0, 16).replace("T", " ")} UTC`;
 }

@@ -86,7 +86,6 @@ export interface RunningNode {
   stop(): Promise<void>;
 }
 
-/** The process-level resources that a node uses. */
 interface ProcessResources extends Pick<Config, "proxiedCertificates"> {
   readonly secret: ClusterSecret;
   readonly telemetry: SystemTelemetry & { readonly tracer: OtelTracer | undefined };
@@ -108,7 +107,6 @@ interface ProcessResources extends Pick<Config, "proxiedCertificates"> {
   readonly member?: Parameters<typeof HttpApi.open>[1]["member"];
 }
 
-/** A node and its storage. */
 interface OpenedNode {
   readonly node: ServedNode;
   /** undefined for a coordinator-only node. */
@@ -323,7 +321,6 @@ export async function runWorker(terminated: AbortSignal): Promise<void> {
   await channel.send({ kind: "response", totals: telemetry.totals() });
 }
 
-/** Updates the gauges before a metrics scrape. */
 function showState(node: ServedNode, telemetry: SystemTelemetry): void {
   node.updateGauges();
   const { buckets } = node.clusterConfig;

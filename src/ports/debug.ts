@@ -14,7 +14,6 @@ export function debugSecondsOf(text: string): number | undefined {
   return seconds > 0 && seconds <= DEBUG_SECONDS_MAX ? seconds : undefined;
 }
 
-/** The requests of some period. */
 export interface RequestTally {
   /** A latency histogram: one count per upper bound, and a last one for slower requests. */
   readonly reads: readonly number[];

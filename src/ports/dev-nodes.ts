@@ -1,7 +1,6 @@
 export const DEV_ACTIONS = ["kill", "pause", "resume", "start"] as const;
 export type DevAction = (typeof DEV_ACTIONS)[number];
 
-/** A node that `kv dev` runs on this machine. */
 export interface DevNodeView {
   /** Its node id. In the cluster, a coordinator-only node appends "-" and a suffix for its current run. */
   readonly node: string;

@@ -33,7 +33,6 @@ export function isUnresponsive(state: MemberState): boolean {
   return state.kind !== "connected" && state.kind !== "self";
 }
 
-/** What a node knows of one member. */
 export interface MemberView {
   readonly state: MemberState;
   /** The release that it reports; undefined if this node is not connected to it. */
@@ -99,7 +98,6 @@ export interface UpgradeView {
   readonly finalAtMs: number | undefined;
 }
 
-/** A node's process and disk. */
 export interface ProcessView {
   /** Where it listens for clients. */
   readonly address: string;

@@ -141,7 +141,6 @@ export interface ValueLimits {
   readonly refused: Outcome;
 }
 
-/** The quorum that an operation reached. */
 export interface QuorumFacts {
   readonly needed: number;
   readonly acked: number;
@@ -240,7 +239,6 @@ export interface ChangesRequest extends Traced {
   /** How long to wait if there is no change yet; 0 returns immediately. */
   readonly waitMs: number;
   readonly timeoutMs: number | undefined;
-  /** Whether to include the values. */
   readonly withValues: boolean;
 }
 
@@ -255,7 +253,6 @@ export interface Change extends Pick<ReadResult, "version" | "expired" | "siblin
 export interface ChangesResult {
   /** Each key appears once. More changes may follow even if there are fewer than `limit`, or none. */
   readonly changes: readonly Change[];
-  /** The cursor from which to resume. */
   readonly cursor: string;
   /**
    * Only for a request without `since`: the cursor before these changes. A subscriber that has applied some of them

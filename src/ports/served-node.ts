@@ -34,7 +34,6 @@ export interface ServedNode {
   readonly mirrors: Mirrors;
   /** Briefly pauses writes to `strong` buckets, and ends the transactions in flight. */
   readonly writePause: Pauses;
-  /** The status reports of all nodes, including this one. */
   readonly reports: {
     /** @param own builds this node's report whenever a peer requests it */
     open(own: () => ReportBytes): void;

@@ -12,7 +12,6 @@ export interface StorageWrite {
   readonly replacedBytes?: number | undefined;
 }
 
-/** Size of all keys and values together. */
 export function sizeOfBatch(writes: readonly StorageWrite[]): number {
   return writes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
 }

@@ -74,7 +74,6 @@ export type RequestHandler = (
   requester?: NodeInfo,
 ) => void;
 
-/** The callbacks from a transport to its node. */
 export interface TransportEvents {
   readonly handler: RequestHandler;
   /** The transport first connects to this layout's members, and sends them this layout's epoch. */

@@ -4,7 +4,6 @@ import { firstClusterConfig, type ClusterConfig } from "../core/layout/cluster-c
 import type { ConfigChange } from "../core/layout/config-change.ts";
 import type { Member } from "../core/layout/member.ts";
 
-/** The initial configuration of a cluster of these machines, with the given properties for the bucket `default`. */
 export function clusterConfigOf(
   ids: readonly NodeId[],
   properties: Partial<BucketProperties> = {},

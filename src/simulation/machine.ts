@@ -36,7 +36,6 @@ export interface MachineModules {
   readonly bootMs?: number;
 }
 
-/** The ports that a machine provides to its node. */
 export type Equipment = Pick<NodeModules, "clock" | "rng" | "storage" | "telemetry" | "transport">;
 
 /**

@@ -21,7 +21,6 @@ export interface BackupEntry extends Entry {
 interface Selection {
   /** The first part to be read, from 1. */
   readonly from?: number;
-  /** Only this bucket. */
   readonly bucket?: string;
   /** Called for each key that is skipped because its final state is deleted or expired. */
   readonly onDelete?: (bucket: string) => void;

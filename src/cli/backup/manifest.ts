@@ -9,7 +9,6 @@ export const FORMAT = 2;
 /** Only a partial backup needs format 2: releases up to 0.8.0 would take it for a complete one. */
 export const COMPLETE_FORMAT = 1;
 
-/** The metadata of a backup, stored at its end. */
 export interface Manifest {
   readonly format: number;
   readonly id: string;
@@ -145,7 +144,6 @@ export function manifestOf(json: unknown): Manifest | undefined {
   return hasTexts && hasLists ? (json as Manifest) : undefined;
 }
 
-/** The index of the last backup that has a full copy of the bucket. */
 export function fullBackupAt(
   manifests: readonly Pick<Manifest, "buckets">[],
   bucket: string,

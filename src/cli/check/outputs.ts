@@ -4,7 +4,6 @@ import type { Report } from "../../test-bench/report/report.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 
-/** The files that `kv check` writes on request. */
 export interface OutputFiles {
   readonly report?: string;
   readonly junit?: string;

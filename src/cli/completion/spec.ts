@@ -1,6 +1,5 @@
 import type { Argument, Command, Option } from "commander";
 
-/** The completion candidates for one word. */
 export interface Word {
   readonly values: readonly string[];
   /** File names are candidates too. */
@@ -66,7 +65,6 @@ function verbsOf(command: Command): readonly string[] {
   return [command.name(), ...command.aliases()];
 }
 
-/** The command and all below it. */
 export function allCommands(spec: CommandSpec): readonly CommandSpec[] {
   return [spec, ...spec.commands.flatMap(allCommands)];
 }

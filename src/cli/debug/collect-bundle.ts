@@ -7,7 +7,6 @@ import { queryBytes, queryJson, type Target } from "./query.ts";
 
 type Files = ReadonlyMap<string, Uint8Array | string>;
 
-/** What a bundle has of one node or endpoint. */
 export interface BundleEntry {
   /** null: the endpoint did not say which node it is. */
   readonly node: string | null;

@@ -4,7 +4,6 @@ import { jsonObject } from "../../client/responses/response.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 
-/** One endpoint, and the limits of each request to it. */
 export interface Target extends RequestOptions {
   readonly client: KvClient;
   readonly endpoint: string;

@@ -13,7 +13,6 @@ const READY_TIMEOUT_MS = 180_000;
 const POLL_MS = 100;
 const POLL_TIMEOUT_MS = 1_000;
 
-/** The nodes of one cluster, and their processes. */
 export class DevCluster {
   readonly nodes: readonly SupervisedNode[];
   #control: DevControl | undefined;

@@ -5,7 +5,6 @@ import type { OptionName } from "../../core/config/config.ts";
 import type { DevDirectory, DevIdentity } from "./dev-directory.ts";
 import { commandOf } from "./process-command.ts";
 
-/** The distance from a node's client port to its peer port. */
 export const PEER_PORT_OFFSET = 100;
 export const HOST = "127.0.0.1";
 

@@ -3,7 +3,6 @@ import type { DevAction, DevNodeView } from "../../ports/dev-nodes.ts";
 /** A start fails if the node exits within this time. After it, the request succeeds even if the node is still starting. */
 export const START_NOTICED_MS = 10_000;
 
-/** IPC messages from a node to `kv dev`. */
 export type FromNode =
   /** The node accepts requests, and has received the list of nodes. */
   | { readonly kind: "serving" }
@@ -20,7 +19,6 @@ export interface DevRequest {
   readonly expiresAt: number;
 }
 
-/** IPC messages from `kv dev` to a node. */
 export type ToNode =
   | { readonly kind: "nodes"; readonly nodes: readonly DevNodeView[] }
   | { readonly kind: "done"; readonly id: number }

@@ -117,7 +117,6 @@ export class NodeProcess {
     return inTime;
   }
 
-  /** The last log lines of this run. */
   lastLines(): Promise<readonly string[]> {
     return lastLinesOf(this.about.logFile, this.#logBegin);
   }

@@ -17,7 +17,6 @@ interface Welcome {
   readonly mainFile: string;
 }
 
-/** What `kv dev` prints when all nodes are ready. */
 export function welcome(
   { nodes }: Pick<DevCluster, "nodes">,
   { identity, directory, proxy, hasConsole, mainFile }: Welcome,
@@ -105,7 +104,6 @@ function typedDirectory({ directory }: DevSite): string {
   return shellWord(typedPath(directory.path, process.cwd()));
 }
 
-/** Prints a node event to the terminal. */
 export async function report(
   event: DevEvent,
   {

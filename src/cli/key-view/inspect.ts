@@ -13,7 +13,6 @@ import type { Shell } from "../shell.ts";
 /** The default timeout of an inspection. If a replica hangs, the inspection takes this long. */
 const INSPECT_TIMEOUT_MS = 3_000;
 
-/** A key to inspect, and the client with which to query it. */
 export interface Inspection {
   readonly client: KvClient;
   readonly key: Uint8Array;

@@ -29,7 +29,6 @@ export function printPlacement(output: Output, { preferenceList }: KeyPlacement)
   );
 }
 
-/** Replicas, versions, reads. */
 export async function printExplanation(output: Output, explained: KeyExplanation): Promise<void> {
   const labels = new VersionLabels(explained);
   const { red, yellow, green } = output.colors;

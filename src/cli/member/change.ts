@@ -29,7 +29,6 @@ export interface ChangeFlags extends GlobalFlags {
   readonly wait?: boolean;
 }
 
-/** A membership change that an operator can request. */
 type RequestedChange = Exclude<MemberChange, { readonly kind: "advance" }>;
 
 interface ChangeContext {

@@ -6,7 +6,6 @@ import type { MirrorClient } from "./mirror-client.ts";
 const CONCURRENT_BUCKETS = 8;
 const COMMAND_BUCKET = /(?<=kv mirror \w+ )[^ ']+/g;
 
-/** What a command needs to work on the mirrors of one site. */
 export interface MirrorContext {
   readonly buckets: readonly string[];
   /** Exactly one bucket was named, so the output is one object and not a list. */
@@ -68,7 +67,6 @@ export function namesByText(texts: readonly (readonly [string, string])[]): read
   );
 }
 
-/** The buckets in a sentence. */
 export function bucketsText(buckets: readonly string[]): string {
   return buckets.length === 1 ? `'${buckets.join()}'` : `${buckets.length} buckets`;
 }

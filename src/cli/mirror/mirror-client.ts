@@ -34,7 +34,6 @@ export interface ComparedVersion {
   readonly seenHere?: boolean;
 }
 
-/** All versions of a key at both sites. */
 export interface Difference {
   readonly keyBase64: string;
   readonly local: readonly ComparedVersion[];

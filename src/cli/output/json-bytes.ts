@@ -15,7 +15,6 @@ export function keyFields(key: Uint8Array): { key: string; keyEncoding: "utf8" |
     : { key: base64url(key), keyEncoding: "base64url" };
 }
 
-/** How messages name a key. */
 export function keyName(key: Uint8Array): string {
   const fields = keyFields(key);
   return fields.keyEncoding === "utf8" ? `'${fields.key}'` : `${fields.key} (base64url)`;

@@ -26,7 +26,6 @@ interface Report {
   readonly fields?: object;
 }
 
-/** What a command says after a write was acknowledged. */
 export async function reportWritten(
   output: Output,
   { bucket, key, written, note = "written", fields }: Report,

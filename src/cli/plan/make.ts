@@ -106,7 +106,6 @@ export async function warnIfRefused(
   await output.warn("this change would be refused now: too few members are up; see `kv status`");
 }
 
-/** Warns of the guarantees that buckets lose by a plan that lowers their N. */
 export async function warnOfLowerN(
   client: KvClient,
   output: Output,

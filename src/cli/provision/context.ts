@@ -3,7 +3,6 @@ import type { Output } from "../output/output.ts";
 import type { Shell } from "../shell.ts";
 import type { ClusterDirectory } from "./cluster-directory.ts";
 
-/** What the commands that use the cluster's directory work with. */
 export interface Context {
   readonly directory: ClusterDirectory;
   readonly command: Command;

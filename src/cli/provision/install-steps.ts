@@ -5,7 +5,6 @@ import type { InventoryNode } from "./inventory.ts";
 
 type Place = Pick<InventoryNode, "id" | "host" | "port">;
 
-/** The command line that starts a node from its bundle. */
 export function installStep(directory: ClusterDirectory, node: Place): string {
   const { id, host } = node;
   const bundle = shellWord(directory.pathOf(id));

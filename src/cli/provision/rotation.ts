@@ -54,7 +54,6 @@ export interface Progress {
   readonly next: readonly string[];
 }
 
-/** A running node that has a bundle. */
 interface Running extends LoadedCredentials {
   readonly node: InventoryNode;
   readonly report: NodeReport;

@@ -13,7 +13,6 @@ interface Attempt {
 
 const FINAL = ["error_page 502 504 /problem;", "error_page 500 =502 /problem;"];
 
-/** The locations of a request's attempts. */
 export function nginxAttempts(settings: ProxySettings): string {
   const hasNames = settings.nodes.some(isName);
   const longTimeout = `proxy_read_timeout ${duration(settings.longReadTimeoutMs)};`;

@@ -36,7 +36,6 @@ const PROBLEM_ENTRIES = PROBLEMS.map(([code, detail]): string => {
   return `${code === "internal" ? "default" : ERRORS[code].status} '${json.slice(1, -1)}';`;
 });
 
-/** The variables that the locations and the access log use. */
 export function nginxMaps(settings: ProxySettings): string {
   const refusals = hasNamedGroups(settings) ? [REFUSAL_MAP] : [];
   return [

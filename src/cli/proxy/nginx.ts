@@ -10,7 +10,6 @@ import {
   type ProxySettings,
 } from "./settings.ts";
 
-/** A complete nginx.conf: the settings, then the rules. */
 export function nginxConfig(settings: ProxySettings): string {
   const { command, nodes, readTimeoutMs, longReadTimeoutMs, isOldNginx = false } = settings;
   const oldest =

@@ -19,7 +19,6 @@ export interface ProxySettings {
   readonly longReadTimeoutMs: number;
   /** For TLS between clients and the proxy. */
   readonly certificate?: CertificateFiles | undefined;
-  /** For TLS between the proxy and the nodes. */
   readonly upstreamTls?: UpstreamTls | undefined;
   /** The DNS servers that the proxy queries while it runs. Without them, it resolves names only when it starts. */
   readonly resolvers?: readonly Address[] | undefined;
@@ -47,7 +46,6 @@ export interface UpstreamTls {
   readonly ca: string;
   /** A DNS name in every node's certificate. nginx cannot verify a different name for each node of a group. */
   readonly name: string;
-  /** The proxy's client certificate. */
   readonly certificate?: CertificateFiles | undefined;
 }
 

@@ -41,7 +41,6 @@ export async function printKey(
   await output.data(`write quorum: ${sideText(check.write)}\n`);
 }
 
-/** One line for a key whose replicas differ. */
 export function printDifference(output: Output, key: Uint8Array, check: KeyCheck): Promise<void> {
   const replicas = check.replicas.map(({ agreement, node, reason }) =>
     reason === null ? `${node} ${agreement}` : `${node} ${reasonText(reason)}`,

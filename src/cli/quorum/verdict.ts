@@ -9,7 +9,6 @@ export const EXIT_CODES: Readonly<Record<Verdict, number>> = {
   unavailable: EXIT.unavailable,
 };
 
-/** The read side or the write side. */
 export interface Side {
   readonly met: boolean;
   /** Why the quorum cannot be met; null if it can. */

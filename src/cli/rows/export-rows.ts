@@ -20,7 +20,6 @@ export interface ExportOptions extends Pick<RowGetOptions, "r" | "timeoutMs"> {
   readonly onDone: (entry: Entry) => void;
 }
 
-/** The outcome counts of an export. */
 export class ExportTally {
   exported = 0;
   /** The key has no value: it was deleted, or never written. */
@@ -28,7 +27,6 @@ export class ExportTally {
   /** Held locks are left out: an import would bring them back without their holders. */
   leases = 0;
   failed = 0;
-  /** Exit codes of the failures. */
   readonly exitCodes = new Set<number>();
   /** Why the keys after the last failure were not read: they would have failed as well. */
   stopped: unknown;

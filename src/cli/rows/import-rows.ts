@@ -20,7 +20,6 @@ export interface ImportOptions<E extends Entry = Entry> {
   readonly onDone: (entry: E) => void;
 }
 
-/** The outcome counts of an import. */
 export class ImportTally {
   imported = 0;
   /** Rows that had already expired and were not written. */
@@ -30,7 +29,6 @@ export class ImportTally {
   refused = 0;
   /** Rows in flight at the signal. Their outcome is unknown: they may be stored, now or later. */
   inDoubt = 0;
-  /** Exit codes of the refusals. */
   readonly exitCodes = new Set<number>();
   /** Why rows were left untried: the signal's reason, or that they would have failed, or could not be read. */
   stopped: unknown;

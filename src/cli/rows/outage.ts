@@ -18,7 +18,6 @@ export class Outage {
     this.#rowsMax = Math.max(concurrency.base, ROWS_MIN);
   }
 
-  /** Records a successful row. */
   done(): void {
     this.#rows = 0;
   }

@@ -26,7 +26,6 @@ export interface RowResult {
   readonly expired: boolean;
 }
 
-/** The unexpired contents of a row. */
 export function unexpiredOf({ contents }: Row, nowMs: number): readonly Content[] {
   const living = contents.filter(
     ({ expiresAt }) => expiresAt === undefined || Date.parse(expiresAt) > nowMs,

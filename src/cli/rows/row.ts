@@ -8,7 +8,6 @@ import { CliError, EXIT } from "../exit-code.ts";
 /** The fields of one row by name, as a reader of JSON or CSV has found them. */
 export type Fields = ReadonlyMap<string, unknown>;
 
-/** A key as a row names it. */
 export interface KeyRow {
   /** undefined: the bucket of the command line. */
   readonly bucket: string | undefined;

@@ -7,7 +7,6 @@ import { fileError } from "../files/file-error.ts";
 import { write, type Shell } from "../shell.ts";
 import { escapeControls } from "../output/terminal-text.ts";
 
-/** Where rows go. */
 export interface Sink {
   /** Buffers text, so that each row need not wait for a write. */
   write(text: string): Promise<void>;

@@ -2,7 +2,6 @@ import { messageOf } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { SETTING_NAMES, SETTINGS, type SettingName } from "./table.ts";
 
-/** The content of the profiles file. */
 export interface Profiles {
   /** The default profile. */
   readonly current: string | undefined;

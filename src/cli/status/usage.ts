@@ -41,7 +41,6 @@ export async function ifAvailable<T>(
   }
 }
 
-/** Prints the sizes of the largest buckets and of all members. */
 export async function printUsage(output: Output, usage: ClusterUsage): Promise<void> {
   const quota = quotaColumn(usage);
   const largest = usage.buckets

@@ -69,7 +69,6 @@ export async function waitForRebalance(
   }
 }
 
-/** The statuses of the endpoints that respond. */
 export async function queryStatuses(
   client: KvClient,
   endpoints: readonly string[],

@@ -18,13 +18,11 @@ interface ReportOptions {
   readonly output: Output;
 }
 
-/** A run whose report has been written. */
 export interface Reported {
   readonly verdict: Verdict;
   print(output: Output): Promise<void>;
 }
 
-/** Checks the files of a run, and writes its report. */
 export function reportRun(folder: string, run: RunRecord, junit: string | undefined): Reported {
   const report = fromFiles(folder, () => checkRun(folder, run));
   const errors = run.ending?.errors ?? {};

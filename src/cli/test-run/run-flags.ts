@@ -1,7 +1,6 @@
 import type { TestFault } from "../../test-bench/nemesis/fault-actions.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
 
-/** The flags of `kv test run`. */
 export interface RunFlags extends GlobalFlags {
   readonly workload: string;
   readonly time: number;

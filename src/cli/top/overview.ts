@@ -21,7 +21,6 @@ export interface Missing {
   readonly problem: string;
 }
 
-/** One measurement of all endpoints. */
 export interface Overview {
   readonly time: string;
   /** The highest bound of the latency histograms. */

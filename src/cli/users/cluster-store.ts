@@ -20,7 +20,6 @@ const CHANGE_MS_MAX = 40_000;
 /** An attempt is repeated only if another change has succeeded, so this many commands can run at once. */
 const ATTEMPTS_MAX = 32;
 
-/** The users that the cluster stores. */
 export class ClusterStore implements UserStore {
   readonly name = "the cluster";
   readonly nextStep = "";

@@ -39,7 +39,6 @@ export interface AdmittedKeys {
   readonly errors: KvError[];
 }
 
-/** The parameters of an operation to be admitted. */
 interface OperationFacts extends Pick<AdmissionRequest, "op"> {
   readonly mode: Mode;
   /** undefined: the operation concerns many keys. */

@@ -60,7 +60,6 @@ export class BatchPacer {
     return false;
   }
 
-  /** Starts the items in slices, in order. */
   async pace<I>(
     items: readonly I[],
     turn: Turn,

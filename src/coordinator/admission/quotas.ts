@@ -57,7 +57,6 @@ type Verdict = "admitted" | "unless-growing" | "full" | KvError;
 /** Has no entry for an item to which no quota applies. */
 type Verdicts = ReadonlyMap<BatchItem | CheckedWrite, Verdict | undefined>;
 
-/** The quota check of one request. */
 interface Check {
   readonly user: Tenant;
   readonly until: Instant;
@@ -127,7 +126,6 @@ export class Quotas {
     return wouldGrow ? this.#rejection("full", request) : error;
   }
 
-  /** Calls `run` with the items that no quota rejects. */
   async batch(
     request: BatchRequest,
     run: (request: BatchRequest) => Promise<readonly BatchResult[]>,

@@ -9,13 +9,11 @@ import { quorumOf, targetOf, type Target } from "../target.ts";
 
 export type ReadItem = Extract<BatchItem, { kind: "read" }>;
 
-/** An item and its index in the batch. */
 export interface Indexed {
   readonly at: number;
   readonly item: BatchItem;
 }
 
-/** An item with its replicas. */
 export interface RoutedItem extends Indexed {
   readonly target: Target;
   /** R or W. */

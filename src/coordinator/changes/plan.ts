@@ -59,7 +59,6 @@ export interface ChangesPage {
   readonly missingMembers?: readonly NodeId[] | undefined;
 }
 
-/** The result of an attempt to continue from a cursor. */
 export interface PageAttempt {
   /** undefined if too few members can continue from the cursor. */
   readonly page: ChangesPage | undefined;

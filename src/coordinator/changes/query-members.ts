@@ -9,7 +9,6 @@ import type { Deadline } from "../engine/deadline.ts";
 // Scatter and gather for the change feed. A key's quorum round can stop at R responses, but the feed wants one from
 // every member, to advance each member's log position. So it waits for all, and skips slow members only after a delay.
 
-/** The default for `stragglerMs`. */
 const STRAGGLER_MS = 200;
 const RETRY_MS = 25;
 

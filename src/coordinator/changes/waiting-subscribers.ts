@@ -9,7 +9,6 @@ interface Waiting {
   readonly prefix: string;
 }
 
-/** The change feed subscribers on this node that are waiting for a change. */
 export class WaitingSubscribers {
   readonly #byBucket = new Map<BucketName, Set<Waiting>>();
 

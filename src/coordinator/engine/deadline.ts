@@ -1,7 +1,6 @@
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 import { spanNameOf, type Span } from "../../ports/tracing.ts";
 
-/** One phase of an operation, for the log. */
 export interface LoggedPhase {
   readonly phase: string;
   readonly ms: number;
@@ -19,7 +18,6 @@ interface PhaseSource {
 
 /** The keys of a batch share a deadline, and each may need rounds of its own. */
 const PHASES_MAX = 64;
-/** Timer resolution. */
 export const TIMER_GRAIN_MS = 1;
 
 /**
@@ -47,7 +45,6 @@ export class Deadline {
   readonly #clock: Clock;
   #at: Instant;
   #phases: PhaseSource[] | undefined;
-  /** The fan-out of the last of `#phases`. */
   #lastFanOut: object | undefined;
   #timer: Timer | undefined;
   #isCancelled = false;

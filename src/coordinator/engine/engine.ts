@@ -13,7 +13,6 @@ const NEXT_BURST_MS_MAX = 20;
 /** A round looks at this many outboxes for one to join, so that many buckets or timeouts cost no more than a few. */
 const OUTBOXES_SEARCHED_MAX = 32;
 
-/** What an operation needs to run its rounds. */
 export interface RoundModules extends FanOutModules {
   readonly engine: Engine;
 }

@@ -66,7 +66,6 @@ export class FanOutMonitor {
       this.#hedging.recordResponse(tookMs);
   }
 
-  /** A round that has not met its quorum ends its span with an error. */
   endTrace(end: RoundEnd): void {
     this.#span?.end(end === "met" ? undefined : end);
   }

@@ -254,7 +254,6 @@ export class FanOut<I, T> implements Scheduled {
       this.#queue(round, round.requests.length < round.first ? "initial" : "fallback", now);
   }
 
-  /** Adds the round's request to the message for its next replica. */
   #queue(round: Round<I, T>, reason: SentRequest["reason"], now: Instant): void {
     const { next: node, requests } = round;
     assert(node !== undefined, "a replica is left");

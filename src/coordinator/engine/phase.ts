@@ -40,7 +40,6 @@ export interface Phase<I, T> {
   readonly keepsOrder?: boolean;
 }
 
-/** Where one message goes. */
 export interface Recipient {
   readonly node: NodeId;
   readonly replica: PeerHandler;

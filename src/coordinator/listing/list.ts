@@ -158,7 +158,6 @@ async function refillGroups(
   for (const end of results) if (end.status === "rejected") throw end.reason;
 }
 
-/** Collects the live keys of one page. */
 class Page implements ListedPage {
   readonly keys: Key[] = [];
   readonly metadata: ListedMetadata[] = [];

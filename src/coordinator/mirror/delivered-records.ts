@@ -25,7 +25,6 @@ interface LogPage {
   /** The records of their keys, which were read after them, and what each replica stored. */
   readonly records: readonly KeyedRecord[];
   readonly stored: ReadonlyMap<RecordKey, ReplicaRecords>;
-  /** Reads the logs of these members from these positions. */
   readonly readLogs: (positions: ReadonlyMap<NodeId, LogPosition>) => Promise<Logs>;
 }
 

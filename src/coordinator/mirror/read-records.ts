@@ -36,7 +36,6 @@ interface KeyRead {
 }
 
 interface RecordsPlan extends ChangesPlan {
-  /** The members to read from. */
   readonly queried: readonly NodeId[];
   /** Called for each key, before any repair. */
   readonly onRead?: (key: RecordKey, stored: ReplicaRecords) => void;

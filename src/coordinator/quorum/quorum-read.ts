@@ -150,7 +150,6 @@ function checkRead(plan: ReadPlan, round: ReadRound): void {
   if (round.end !== "met") throw readFailure(round, readsNeeded(plan), round.quorum.acked);
 }
 
-/** The error of a read that did not meet its quorum. */
 export function readFailure(
   { end, failures }: Pick<ReadRound, "end" | "failures">,
   needed: number,

@@ -67,7 +67,6 @@ export interface WritePlan {
   readonly isMirrored?: boolean;
 }
 
-/** The result of a successful write. */
 export interface Written {
   readonly version: VersionIdentity;
   readonly acked: number;

@@ -66,7 +66,6 @@ interface LocalSequencerModules
   readonly sequencersWith: (local: Sequencer) => Sequencers;
 }
 
-/** An admitted request. */
 interface Served {
   readonly request: SequencerRequest;
   readonly deadline: Deadline;

@@ -15,7 +15,6 @@ export class KeySession {
   readonly #session: Session;
   /** The hash by which the token, which must stay small, refers to the key. */
   readonly #key: Fingerprint;
-  /** N, the key's number of replicas. */
   readonly #n: number;
   readonly #tokens: SessionTokens;
 

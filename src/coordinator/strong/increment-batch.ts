@@ -52,7 +52,6 @@ type Outcome =
   | NonNullable<ReturnType<typeof lockedOutcome>>
   | Rejection;
 
-/** One increment in the batch. */
 interface BatchedIncrement extends BatchMember {
   readonly plan: IncrementPlan;
   readonly identity: WriteIdentity;
@@ -63,7 +62,6 @@ interface BatchedIncrement extends BatchMember {
   expiresAt: number | undefined;
 }
 
-/** The counter as one member of a batch finds it. */
 interface CounterState {
   /** The write ids and results of the latest increments, which the register stores beside the value. */
   readonly window: IncrementWindow;

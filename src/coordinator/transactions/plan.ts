@@ -8,7 +8,6 @@ import type { StepScope, StepWrite } from "../intents/steps.ts";
 
 // What each attempt of a transaction is given, and how it can end.
 
-/** One key of a transaction. */
 export interface Participant {
   /** Its position in the request. */
   readonly index: number;

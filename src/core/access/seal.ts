@@ -21,7 +21,6 @@ export interface TokenIdentity {
 export interface SealOptions {
   /** Differs for each kind of token, so that one kind is never accepted as another. */
   readonly purpose: string;
-  /** The error code for a rejected token. */
   readonly code: ErrorCode;
   /** Completes "it was issued" in the error for a well-formed token whose MAC does not match. */
   readonly madeFor: string;

@@ -28,7 +28,6 @@ export interface User {
 
 export type Users = ReadonlyMap<User["name"], User>;
 
-/** What a request needs. */
 export interface Permission {
   readonly role: Role;
   readonly bucket?: BucketName;

@@ -3,7 +3,6 @@ import type { WriteId } from "../ids.ts";
 // A node derives a write id from an `Idempotency-Key` and its request (docs/design/017-write-ids.md). A canonical id
 // hashes what the request means. A verbatim id, which release 0.9.0 derives, hashes its bytes. `id-policy.ts` chooses.
 
-/** Begins each derived id. */
 export const DERIVED_ID_PREFIX = "idem.";
 export const CANONICAL_ID_PREFIX = `${DERIVED_ID_PREFIX}c.`;
 

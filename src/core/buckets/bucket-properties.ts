@@ -210,7 +210,6 @@ export function newBucket(input: Partial<BucketProperties>, members: number): Bu
   return checked(bucket, members);
 }
 
-/** Whether a bucket of this mode can choose the property. */
 export function hasProperty(mode: string, name: PropertyName): boolean {
   return PROPERTIES[name].modes?.some((other) => other === mode) ?? true;
 }

@@ -36,7 +36,6 @@ export interface BucketProperties {
   readonly blindWrites: BlindWrites;
   /** `siblings` buckets only: a write that would leave its key with more siblings is rejected. */
   readonly siblingsMax: number;
-  /** Whether the bucket has a change feed. */
   readonly changes: "off" | "on";
   /** How long tombstones are kept, and so how long a subscriber can be disconnected without needing a new snapshot. */
   readonly deletesKeptSeconds: number;

@@ -49,7 +49,6 @@ function notInStrongBucket(bucket: BucketName, name: keyof ModeChoices): KvError
   return new KvError("bucket-mode-unfit", detail);
 }
 
-/** Rejects the options that only a `strong` bucket supports. */
 function rejectStrongChoices(bucket: BucketName, mode: Mode, choices: ModeChoices): void {
   if (choices.update !== undefined) {
     const { risk } = KEY_OPERATIONS[choices.update.kind].update;

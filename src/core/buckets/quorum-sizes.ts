@@ -13,7 +13,6 @@ interface Extra {
   readonly extra: number;
 }
 
-/** The sizes of a `ReplicaSet`. */
 type SetSizes = Sizes & Extra & { readonly storedW?: number };
 
 /** The sizes in an operation's plan, whose R and W may be the client's choice. */

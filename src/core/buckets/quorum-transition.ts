@@ -24,7 +24,6 @@ export interface QuorumTransition extends Quorums {
   readonly since: number;
 }
 
-/** The progress of the repair that ends a transition. */
 export interface QuorumRepairStatus {
   readonly bucket: string;
   readonly partitionsLeft: number;

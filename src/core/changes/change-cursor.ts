@@ -14,7 +14,6 @@ import type { LogPosition } from "../messages/changes.ts";
 //
 // A snapshot delivers the bucket's current keys in order, for a subscriber that the logs cannot bring up to date.
 
-/** A subscriber's position in a change feed. */
 export interface ChangeCursor {
   /** The version of the cluster configuration that enabled the bucket's change feed. */
   readonly since: number;
@@ -40,13 +39,11 @@ export interface SnapshotProgress {
   readonly hasCopy: boolean;
 }
 
-/** The keys that a change feed covers. */
 interface FeedScope {
   readonly bucket: BucketName;
   readonly prefix: Uint8Array;
 }
 
-/** What a cursor is valid for. */
 export interface CursorScope {
   readonly feed: FeedScope;
   readonly clusterConfig: Pick<ClusterConfig, "finalisation" | "removedDirectories" | "voters">;

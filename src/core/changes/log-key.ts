@@ -19,7 +19,6 @@ const NUMBER_BYTES = 6;
 /** No entry has a greater number. */
 const NUMBER_MAX = 2 ** (8 * NUMBER_BYTES) - 1;
 
-/** The key range of all change logs. */
 export const CHANGES_RANGE = {
   after: Uint8Array.of(KIND_CHANGE),
   before: Uint8Array.of(KIND_CHANGE + 1),

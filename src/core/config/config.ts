@@ -16,7 +16,6 @@ import { flag, integer, nonEmpty, oneOf, orZero, type Limits } from "./option-va
 import { parseWorkers } from "./workers.ts";
 import { parseHostNames, parseOrigins } from "../access/origins.ts";
 
-/** One entry of the static peer list. */
 export interface PeerEntry {
   readonly id: NodeId;
   readonly zone: Zone | undefined;

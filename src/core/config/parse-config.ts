@@ -87,7 +87,6 @@ function valueOf(layers: readonly Layer[], name: OptionName): unknown {
   }
 }
 
-/** The first source that gives the option. */
 function layerWith(layers: readonly Layer[], name: OptionName): Layer | undefined {
   return layers.find(({ texts }) => texts.has(name));
 }

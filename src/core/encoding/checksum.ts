@@ -7,12 +7,10 @@ import { crc32 } from "./hash.ts";
  */
 export const CHECKSUM_BYTES = 4;
 
-/** Appends the checksum of the key and the bytes written from `start` on. */
 export function writeChecksum(writer: ByteWriter, key: Uint8Array, start = 0): void {
   writer.u32(writer.crc32(crc32(key), start));
 }
 
-/** Whether the bytes end in the right checksum. */
 export function hasValidChecksum(key: Uint8Array, bytes: Uint8Array): boolean {
   const end = bytes.length - CHECKSUM_BYTES;
   return end >= 0 && crc32(bytes, crc32(key), 0, end) === u32At(bytes, end);

@@ -282,7 +282,6 @@ export class ByteReader {
     return this.ended ? undefined : this.#buffer[this.#at];
   }
 
-  /** Nothing is left to read. */
   get ended(): boolean {
     return this.#at === this.#end;
   }

@@ -15,7 +15,6 @@ export interface Frame {
   readonly payload: Uint8Array;
 }
 
-/** The offset of the CRC-32 in a frame. */
 const CRC_AT = 4;
 const CRC_SEED = 0;
 /** The offset of the bytes that the length and the CRC-32 cover: the correlation and the payload. */

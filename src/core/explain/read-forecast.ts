@@ -131,7 +131,6 @@ function outcomeOf(
   };
 }
 
-/** Joins the sets of replicas that lead to the same result. */
 function grouped(results: readonly ReadResult[]): readonly ReadResult[] {
   const groups = new Map<string, ReadResult>();
   for (const result of results) {

@@ -49,7 +49,6 @@ export function recordFacts(record: KvRecord, clocks: ExpiryClocks): RecordFacts
   };
 }
 
-/** All versions in a record. */
 export function versionsOf(record: KvRecord | undefined): readonly Version[] {
   return record?.versions ?? [];
 }

@@ -49,7 +49,6 @@ interface WithGeneration {
     | undefined;
 }
 
-/** A change to one bucket, requested by an operator. */
 export type BucketChange = WithGeneration &
   (
     | {

@@ -22,7 +22,6 @@ import { parseStoredUsers, storedUsersJson } from "../access/stored-users.ts";
 // Converts the cluster configuration to and from the JSON that nodes store and exchange. Earlier releases read the same
 // JSON during an upgrade, so field names never change, and a newer field is omitted until it is used.
 
-/** The JSON form of a cluster configuration, as stored and sent. */
 interface ClusterConfigJson {
   readonly version: number;
   /** Absent: the first layout, which every node derives from its peer list. */

@@ -134,7 +134,6 @@ export class Layout {
     return this.fullMembers.some(({ id }) => id === node);
   }
 
-  /** All members but this one. */
   others(node: NodeId): readonly NodeId[] {
     if (this.#others?.of !== node) {
       this.#others = {

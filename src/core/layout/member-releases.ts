@@ -4,7 +4,6 @@ import { isEarlier } from "../releases/release.ts";
 
 // Whether and when a rolling upgrade can be finalised, given the releases that members run.
 
-/** What a node knows about the release that a member runs. */
 export interface MemberReleaseInfo {
   readonly id: NodeId;
   /** undefined: the member is not connected. */
@@ -13,7 +12,6 @@ export interface MemberReleaseInfo {
   readonly since: number | undefined;
   /** The cluster identity, if the member knows that the cluster is finalised. */
   readonly identity: string | undefined;
-  /** The id of its data directory. */
   readonly directoryId?: string | undefined;
 }
 

@@ -3,10 +3,8 @@ import { queryQuorumMin } from "../buckets/quorum-sizes.ts";
 import type { NodeId } from "../ids.ts";
 import type { QuorumTransition } from "../buckets/quorum-transition.ts";
 
-/** N, R and W. */
 export type ReplicaSizes = Pick<BucketProperties, "n" | "r" | "w">;
 
-/** A bucket in the cluster configuration. */
 export interface Bucket extends BucketProperties {
   /** Its sizes after the current rebalance; undefined if they do not change. */
   readonly next?: ReplicaSizes | undefined;

@@ -70,7 +70,6 @@ export type WriteClass = WritePurpose | MaintenanceWrite | ReserveWrite;
 /** The resource that a disk is short of. */
 export type ScarceResource = "space" | "files";
 
-/** How much must be freed on a disk. */
 export interface DiskShortfall {
   /** Before the node accepts all writes again. */
   readonly writeBytes: number;

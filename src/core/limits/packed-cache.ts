@@ -1,7 +1,6 @@
 import { assert } from "../assert.ts";
 import { ByteReader, ByteWriter, u32At } from "../encoding/codec.ts";
 
-/** How the values of a {@link PackedCache} are stored. */
 export interface Packing<T> {
   /** At least as many bytes as `write` appends. */
   sizeOf(value: T): number;
@@ -199,7 +198,6 @@ export class PackedCache<T> {
     return tail.writer;
   }
 
-  /** Replaces the tail with an empty chunk. */
   #startChunk(): Chunk {
     const full = this.#tail;
     if (full?.live === 0) this.#free(full);
@@ -302,7 +300,6 @@ function addressIn(chunk: Chunk, at: number): number {
   return chunk.number * CHUNK_BYTES_MAX + at;
 }
 
-/** The size of the packed entry at this offset. */
 function sizeAt(source: Uint8Array, at: number): number {
   return u32At(source, at + SIZE_AT);
 }

@@ -46,7 +46,6 @@ export class TokenBucket {
     return total;
   }
 
-  /** Takes one token, if there is one. */
   tryTake(): boolean {
     if (this.#tokens < 1) return false;
     this.#tokens -= 1;

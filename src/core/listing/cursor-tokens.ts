@@ -2,7 +2,6 @@ import { concatBytes, utf8 } from "../encoding/bytes.ts";
 import { KEY_BYTES_MAX, type BucketName, type Key } from "../ids.ts";
 import { Seal, type SealOptions } from "../access/seal.ts";
 
-/** What a listing covers. */
 export interface Listing {
   readonly bucket: BucketName;
   readonly prefix: Uint8Array;

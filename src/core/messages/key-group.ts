@@ -25,7 +25,6 @@ import { PACKED_BYTES_MAX } from "../limits/packed-cache.ts";
 /** The first phase of a write, as in ABD: it asks for the key's newest timestamp, and whether this is a retry. */
 export interface TimestampQuery {
   readonly key: RecordKey;
-  /** The hash of the write id. */
   readonly idHash: WriteIdHash;
   /**
    * Announces this attempt, so that concurrent attempts of the same write find each other. Needs the feature
@@ -128,7 +127,6 @@ export function decodeEach<T>(reader: ByteReader, decode: () => T): readonly T[]
   return items;
 }
 
-/** Writes the number of items, and then each item. */
 export function encodeEach<T>(
   writer: ByteWriter,
   items: readonly T[],

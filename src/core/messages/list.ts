@@ -24,8 +24,6 @@ import {
 //
 // The response does not mark `scanned` and `valueBytes`. The decoder knows from the request whether to expect them.
 //
-// If a bucket has `partitionSegments`, only that many leading `/`-separated segments of a key decide its partition.
-//
 // A "feature" below is a protocol extension that older releases do not understand. The sender must check for it.
 
 /** Requests a replica's records for a key range in some of its partitions. */
@@ -184,7 +182,6 @@ export function readPartitionSegments(reader: ByteReader): number {
   throw new DecodeError("invalid number of partition segments");
 }
 
-/** Bytes that an entry takes in a page. */
 export function listEntryBytes({ key, value }: PageEntry<KvRecord>): number {
   return LENGTHS_BYTES + key.length + value.bytes.length;
 }

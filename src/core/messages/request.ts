@@ -434,7 +434,6 @@ const REQUESTS = {
 
   // Pages of many keys.
 
-  /** A page of a listing. */
   list: rowWithVariants<
     Request<"list", { readonly list: ListRequest }>,
     ListResponse,
@@ -451,7 +450,6 @@ const REQUESTS = {
     buckets: ({ list }) => [list.range.bucket],
     isQuery: true,
   }),
-  /** A page of the change log. */
   log: row<Request<"log", { readonly log: LogRequest }>, LogResponse>({
     tag: 0x24,
     encode: (writer, { log }) => encodeLogRequest(writer, log),
@@ -543,7 +541,6 @@ const REQUESTS = {
 
   // Operators' commands and background work. The response is JSON.
 
-  /** The node's status report. */
   report: row<Request<"report">, ReportBytes>({
     tag: 0x2b,
     decode: (reader) => finished(reader, { kind: "report" }),
@@ -636,7 +633,6 @@ export type RequestKind = keyof typeof REQUESTS;
 export type PeerRequest<K extends RequestKind = RequestKind> = Parameters<
   (typeof REQUESTS)[K]["tagOf"]
 >[0];
-/** The value of a successful response to a request of this kind. */
 export type ResponseTo<K extends RequestKind> = {
   [Kind in RequestKind]: (typeof REQUESTS)[Kind] extends RequestSpec<infer _, infer R> ? R : never;
 }[K];
@@ -652,7 +648,6 @@ interface RequestSpec<Q, R> extends Pick<Row<Q, R>, "buckets" | "response"> {
   readonly isLongPoll: boolean;
 }
 
-/** The request's row of the table. */
 export function specOf<Q extends PeerRequest>(request: Q): RequestSpec<Q, ResponseTo<Q["kind"]>> {
   // The compiler cannot relate a generic request to its own row.
   return REQUESTS[request.kind] as unknown as RequestSpec<Q, ResponseTo<Q["kind"]>>;
@@ -701,7 +696,6 @@ export function payloadBytesMax(valueBytesMax: number): number {
   return ENVELOPE_BYTES_MAX + RECORD_KEY_BYTES_MAX + RECORD_OVERHEAD_BYTES_MAX + valueBytesMax;
 }
 
-/** A request with one tag. */
 function row<Q, R>(
   fields: Row<Q, R> & { readonly tag: number; readonly decode: (reader: ByteReader) => Q },
 ): RequestSpec<Q, R> {

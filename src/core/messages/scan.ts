@@ -106,12 +106,10 @@ function decodeKnownPage(reader: ByteReader): KnownPage {
   return { through, digest: digest === "" ? undefined : digest };
 }
 
-/** Bytes that an entry takes in a page. */
 export function scanEntryBytes(key: Uint8Array, value: Uint8Array): number {
   return LENGTHS_BYTES + key.length + value.length;
 }
 
-/** Bytes that all entries of a page take. */
 export function pageBytes({ entries }: ScanPage): number {
   return entries.reduce((sum, { key, record }) => sum + scanEntryBytes(key, record.bytes), 0);
 }

@@ -168,7 +168,6 @@ export interface Mirror {
   readonly promotion?: { readonly id: string; readonly size: number } | undefined;
 }
 
-/** The part of the cluster configuration that lists the mirrors. */
 export interface MirrorConfig {
   readonly mirrors?: ReadonlyMap<BucketName, Mirror> | undefined;
 }

@@ -26,7 +26,6 @@ export interface SiteRequest {
   readonly prunes?: boolean | undefined;
 }
 
-/** A bucket of the other site. */
 export interface PeerBucket {
   readonly bucket: string;
   /** null: it has no mirror. */

@@ -16,7 +16,6 @@ export interface AwaitedMember {
   readonly why: Blocker;
 }
 
-/** The state that a member reports about itself. */
 export interface MemberReport {
   readonly configVersion: number;
   readonly resynchronising: boolean;

@@ -13,7 +13,6 @@ export class SequencerQuorum {
   #response: ReplicaResponse<SequencerResponse> | undefined;
   #refusal: KvError | undefined;
 
-  /** Records that the write was sent. */
   send(): void {
     this.#isSent = true;
   }

@@ -33,7 +33,6 @@ export class Tally {
     return this.#needed;
   }
 
-  /** Replicas that succeeded. */
   get succeeded(): number {
     return this.#yes;
   }

@@ -189,7 +189,6 @@ export interface NodeInfo {
   readonly since: number;
   /** Its cluster identity; undefined until the cluster's first finalisation. */
   readonly identity: string | undefined;
-  /** The id of its data directory. */
   readonly directoryId?: string | undefined;
   /** It runs with `--accept-data-loss`. */
   readonly acceptsDataLoss?: boolean | undefined;

@@ -25,7 +25,6 @@ import { quorumsInUse } from "../buckets/quorum-transition.ts";
 // rebalance, except those that an operator declared dead, and may include the node itself. The functions from
 // `partitionsOf` on tell resync and repair which nodes should have which data.
 
-/** A partition that a node copies. */
 export interface Copy {
   readonly clusterConfig: ClusterConfig;
   readonly partition: number;
@@ -126,7 +125,6 @@ function othersNeeded(
   return Math.min(coveringCount, bucket.n - selfCount);
 }
 
-/** The partitions that a node owns for at least one bucket. */
 export function partitionsOf({ layout, buckets }: ClusterConfig, node: NodeId): readonly number[] {
   const distinctBuckets = [...new Set(buckets.values())];
   const partitions = Array.from({ length: layout.partitionCount }, (_, i) => i);

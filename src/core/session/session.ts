@@ -151,7 +151,6 @@ export class Session {
     return advanced.#withSeen({ ...NO_SINGLE_VERSION, key, staleReplicas: worst });
   }
 
-  /** The session with its clock advanced to at least this reading. */
   advancedTo(clock: HlcTimestamp): Session {
     return clock > this.state.clock ? new Session({ ...this.state, clock }) : this;
   }

@@ -59,7 +59,6 @@ export class MetadataRecord {
     this.#checksum = separated?.checksum;
   }
 
-  /** Whether `record` includes its values. */
   get hasValues(): boolean {
     return this.#checksum === undefined;
   }

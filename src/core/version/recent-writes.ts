@@ -68,7 +68,6 @@ const FULL_BYTES = RECENT_MAX * RECENT_ENTRY_BYTES;
 /** The most writes that one Paxos proposal combines. It must equal the proposer's `COMBINED_WRITES_MAX`. */
 const PROPOSAL_WRITES_MAX = RECENT_MAX / 2;
 const TIMESTAMP_BYTES = 8;
-/** The offset of the write id's hash in an entry. */
 export const ID_HASH_AT = TIMESTAMP_BYTES;
 const ID_HASH_BYTES = 8;
 const NO_ID_HASH = "0".repeat(2 * ID_HASH_BYTES) as WriteIdHash;
@@ -137,7 +136,6 @@ export function placeholderEntry(timestamp: HlcTimestamp): RecentWrites {
   return recentOf(timestamp, { idHash: NO_ID_HASH, contentHash: 0 });
 }
 
-/** The highest timestamp of all entries. */
 export function newestListed(recent: RecentWrites): HlcTimestamp {
   return recent.length === 0 ? NO_TIMESTAMP : timestampAt(recent, 0);
 }
@@ -192,12 +190,10 @@ function compareToOldest({ bytes }: RecentRange, at: number, other: RecentRange)
   return compareEntries(bytes, at, other.bytes, other.recentEnd - RECENT_ENTRY_BYTES);
 }
 
-/** The timestamp of the entry at this offset. */
 export function timestampAt(bytes: Uint8Array, at: number): HlcTimestamp {
   return u64At(bytes, at) as HlcTimestamp;
 }
 
-/** The content hash of the entry at this offset. */
 export function contentHashAt(bytes: Uint8Array, at: number): number {
   return u32At(bytes, at + ID_HASH_AT + ID_HASH_BYTES);
 }

@@ -32,7 +32,6 @@ export function isRepairing({ mode, readRepair, replicas }: KeyExplanation): boo
   );
 }
 
-/** Nodes whose record has changed. */
 export function changedReplicas(before: KeyExplanation, after: KeyExplanation): readonly string[] {
   const previous = new Map(before.replicas.map((replica) => [replica.node, replica]));
   return after.replicas

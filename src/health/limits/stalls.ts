@@ -33,7 +33,6 @@ export function blockedCopyProblems({ node, arrivingBlockers = [] }: ClusterStat
   });
 }
 
-/** Reports keys that unfinished transactions block. */
 export function intentProblems({ node, stuckIntents = 0 }: ClusterStatus): Problem[] {
   if (stuckIntents === 0) return [];
   const keys = stuckIntents === 1 ? "a key" : `${stuckIntents} keys`;
@@ -62,7 +61,6 @@ export function quarantineProblems(status: ClusterStatus): Problem[] {
   ];
 }
 
-/** Reports workers that are in a crash loop. */
 export function workerProblems({ node, failingWorkers = 0 }: ClusterStatus): Problem[] {
   if (failingWorkers === 0) return [];
   const which =

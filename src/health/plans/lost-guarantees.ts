@@ -1,7 +1,6 @@
 import type { Plan } from "../../client/calls/plan-calls.ts";
 import { queryQuorumMin } from "../../core/buckets/quorum-sizes.ts";
 
-/** The properties of a bucket on which its guarantees depend. */
 interface Guarantees {
   readonly n: number;
   readonly r: number;
@@ -16,7 +15,6 @@ export interface WeakenedBucket {
   readonly lost: readonly string[];
 }
 
-/** The buckets that lose guarantees by a plan. */
 export function weakenedBuckets(
   { sizes, to }: Pick<Plan, "sizes" | "to">,
   buckets: readonly (Guarantees & { readonly name: string })[],

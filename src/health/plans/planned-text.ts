@@ -1,7 +1,6 @@
 import type { Plan } from "../../client/calls/plan-calls.ts";
 import { adjustedOf, requestedText } from "../requested-changes.ts";
 
-/** Describes the changes of a plan in one line. */
 export function plannedText({ sizes, ...plan }: Plan): string {
   return requestedText({
     ...plan,

@@ -14,7 +14,6 @@ export interface Latency {
   readonly p99: number | undefined;
 }
 
-/** The request rates and latencies of one interval. */
 export interface Figures {
   readonly endsAtMs: number;
   readonly readsPerSecond: number;

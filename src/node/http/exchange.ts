@@ -70,7 +70,6 @@ export class Exchange {
   access: RequestAccess = OPEN_ACCESS;
   /** The name of the user who was authenticated when the request began. */
   user: string | undefined;
-  /** The security headers for a response with a body. */
   securityHeaders = VALUE_SECURITY_HEADERS;
   /**
    * With the header `Quorate-Mirror`, a client demands the site that accepts the mirror's writes. This is set for such
@@ -231,7 +230,6 @@ export class Exchange {
 
   // The request body.
 
-  /** Sends `100 Continue` if the client is waiting for it. */
   sendContinue(): void {
     if (expectsContinue(this.request)) this.serverResponse.writeContinue();
   }

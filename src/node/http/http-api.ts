@@ -642,7 +642,6 @@ export class HttpApi {
     });
   }
 
-  /** Destroys all remaining connections. */
   abort(): void {
     this.#modules.workers?.abort();
     this.#server.closeAllConnections();

@@ -347,7 +347,6 @@ export class Replica implements PeerHandler {
     }
   }
 
-  /** Returns a page of this replica's change log. */
   log(request: LogRequest, deadline: Instant, onResponse: OnResponse<LogResponse>): void {
     if (this.#modules.soleCopies.refuses(request.bucket)) return onResponse(DATA_LOST);
     void this.#logReader.respond(request, deadline).then(onResponse);

@@ -73,7 +73,6 @@ export abstract class BaseNode {
     return this.#parts.mirrors;
   }
 
-  /** The status reports of all nodes. */
   get reports(): Reports {
     return this.#parts.cluster.reports;
   }

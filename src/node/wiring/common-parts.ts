@@ -76,7 +76,6 @@ export function createEnvironment(self: NodeId, modules: CommonModules): Environ
   };
 }
 
-/** The node's view of the cluster: its peers and its configuration. */
 export interface ClusterParts {
   readonly membership: Membership;
   readonly client: ConfigClient;
@@ -102,7 +101,6 @@ export interface ClusterParts {
 interface ClusterRole {
   /** The coordinator-only nodes that are connected to this node; undefined if it is one itself. */
   readonly coordinators: Coordinators | undefined;
-  /** Whether a configuration still includes this node. */
   readonly includesSelf: (clusterConfig: ClusterConfig) => boolean;
   /** Where the configuration is persisted. `hadConfig` says whether one was found there at startup. */
   readonly store: Pick<Store, "hadConfig" | "putClusterConfig">;

@@ -183,7 +183,6 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     return { releases, finalAtMs: undefined };
   }
 
-  /** Updates the gauges before a metrics scrape. */
   updateGauges(): void {
     const { metrics } = this.#parts.environment.telemetry;
     metrics.layoutEpoch.with().set(this.clusterConfig.layout.epoch.number);

@@ -80,7 +80,6 @@ export interface NodeModules extends CommonModules {
   readonly onStorageError: (error: unknown) => void;
 }
 
-/** The parts that load their state from the data directory. */
 interface PersistentParts {
   readonly store: Store;
   /** The coordinator-only nodes that this member knows. Its own coordinator is in `RequestParts.coordination`. */
@@ -91,7 +90,6 @@ interface PersistentParts {
   readonly ballots: Ballots;
 }
 
-/** The parts that serve reads and writes. */
 interface RequestParts {
   /** This node's own replica; `replicas` reaches that of any member. */
   readonly replica: Replica;

@@ -12,7 +12,6 @@ export function Notice({ tone, children }: { tone: Tone; children: ComponentChil
   );
 }
 
-/** Shows an error's message, with a link to the documentation of its code. */
 export function ErrorNotice({ error }: { error: unknown }) {
   const code = error instanceof Refusal ? error.code : undefined;
   return (
@@ -29,7 +28,6 @@ export function ErrorNotice({ error }: { error: unknown }) {
   );
 }
 
-/** The placeholder for an empty list. */
 export function Empty({ children }: { children: ComponentChildren }) {
   return <div class="empty">{children}</div>;
 }

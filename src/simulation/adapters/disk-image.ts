@@ -1,7 +1,6 @@
 import { copyBytes, equalBytes, latin1, latin1Text } from "../../core/encoding/bytes.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
 
-/** One batch in a log. */
 export interface LogEntry {
   readonly writes: readonly { readonly id: string; value: Uint8Array | undefined }[];
 }

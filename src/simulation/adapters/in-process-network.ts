@@ -31,7 +31,6 @@ export interface Host {
   /** Messages arrive as events of this clock, so they stop and pause with the node. */
   readonly clock: Clock;
   readonly handler: RequestHandler;
-  /** The node info for a peer that connects to it. */
   nodeInfoFor(to: NodeId): NodeInfo | undefined;
   /**
    * Whether the peer, which announces this epoch, is a member or a coordinator-only node. No other node can connect.

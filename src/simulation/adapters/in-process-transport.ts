@@ -32,7 +32,6 @@ interface InProcessModules {
   readonly telemetry: Telemetry;
 }
 
-/** This node's connection to one peer. */
 interface Link {
   state: PeerState;
   /** The peer's node info, and this node's. */

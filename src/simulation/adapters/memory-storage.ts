@@ -55,7 +55,6 @@ export class MemoryDisk {
   onRemoved: (key: Uint8Array, value: Uint8Array) => void = () => {};
   /** Called with each entry that is written, when it becomes visible. */
   onStored: (key: Uint8Array, value: Uint8Array) => void = () => {};
-  /** If true, `space` fails. */
   failSpace = false;
   readonly #image = new DiskImage();
   readonly #faults = new Map<"getMany" | "batch", Fault>();

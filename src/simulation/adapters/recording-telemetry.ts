@@ -13,7 +13,6 @@ type NameOf<Kind> = {
 
 const METRIC_NAMES = Object.keys(METRICS) as readonly MetricName[];
 
-/** Records a node's metrics and log lines for tests. */
 export class RecordingTelemetry implements Telemetry {
   readonly lines: LogLine[] = [];
   readonly log: Logger = {

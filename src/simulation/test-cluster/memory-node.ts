@@ -132,7 +132,6 @@ export class MemoryNode {
     this.#saved = this.#disk.copy();
   }
 
-  /** Kills the node, and takes its disk back to the saved state. */
   restoreDisk(): void {
     this.kill();
     this.#disk = this.#saved.copy();

@@ -18,7 +18,6 @@ export interface RequestedChange {
   readonly clusterConfig: ClusterConfig | undefined;
 }
 
-/** The history of the cluster configuration in one run. */
 export interface ConfigHistory {
   /** Sorted by time. */
   readonly seen: readonly SeenConfig[];

@@ -107,7 +107,6 @@ export interface TransactionOperation
   readonly paired?: true | undefined;
 }
 
-/** One replica's record of one key. */
 export interface ReplicaRecord {
   readonly version: string;
   readonly timestamp: number;

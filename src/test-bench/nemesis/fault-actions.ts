@@ -23,7 +23,6 @@ export interface FaultActions {
   perform(action: Action, node: string): Promise<void>;
 }
 
-/** An action failed. */
 export class NemesisError extends Error {
   override readonly name: string = "NemesisError";
 }

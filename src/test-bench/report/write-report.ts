@@ -11,7 +11,6 @@ export const RESULTS_FILE = "results.json";
 export const REPORT_FILE = "report.html";
 const RESULTS_FORMAT = 2;
 
-/** The fields that every results.json has. */
 export interface ReportResults {
   readonly format: number;
   readonly name: string;

@@ -26,7 +26,6 @@ export const RUN_FILE = "run.json";
 /** What a report needs besides the history and the faults. It is saved before the test, and again after it. */
 export interface RunRecord {
   readonly name: string;
-  /** The command that repeats the test. */
   readonly command: string;
   readonly namespace: string;
   /** How to remove the namespace by hand. */
@@ -51,7 +50,6 @@ export function readRun(folder: string): RunRecord {
   throw new Error(`${RUN_FILE} was not written by kv test run`);
 }
 
-/** Checks a test from its files. */
 export function checkRun(folder: string, run: Omit<RunRecord, "namespace" | "removal">): Report {
   const { name, command, ending, heal, timeoutMs = TIMEOUT_MS } = run;
   const recorded = readHistory(folder);

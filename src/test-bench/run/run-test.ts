@@ -14,7 +14,6 @@ import type { Workload } from "../workload/workloads.ts";
 import { Coverage } from "./coverage.ts";
 import { witnessOf } from "./fault-effects.ts";
 
-/** The timeout of one operation. */
 export const TIMEOUT_MS = 2_000;
 /** The same where the client retries: its default. */
 const RETRYING_TIMEOUT_MS = 5_000;

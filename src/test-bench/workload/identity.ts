@@ -20,7 +20,6 @@ export function isKnown({ content, expiresAt }: Pick<Version, "content" | "expir
   return content !== undefined || expiresAt === undefined;
 }
 
-/** The identity of a delete in a history. */
 export function deletedBy(writeId: string): string {
   return `${writeId}${DELETED}`;
 }

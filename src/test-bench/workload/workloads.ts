@@ -54,7 +54,6 @@ export interface Workload {
   readonly essential?: readonly OperationName[];
   /** Its requests go through a `KvClient` with default settings, which retries, fails over and batches. Quorate only. */
   readonly retries?: true;
-  /** Makes a client of the workload. */
   readonly client: (options: ClientOptions, modules: WorkloadModules) => Step;
   /** How keys are read in the end, through each node at R = N. */
   readonly readBack:
@@ -66,7 +65,6 @@ export interface Workload {
     | "transactions";
 }
 
-/** A mix of puts, deletes and gets of hot keys. */
 function mix(shares: { readonly put: number; readonly delete: number }): Workload["client"] {
   return (options, modules) => {
     const session = new Session(options, modules);
@@ -137,7 +135,6 @@ function increments(options: ClientOptions, modules: WorkloadModules): Step {
     modules.rng.fraction() < 0.7 ? counter.add(hotSet(modules)) : counter.read(hotSet(modules));
 }
 
-/** Acquires a lock, holds it briefly, and usually releases it. */
 function locking(options: ClientOptions, modules: WorkloadModules): Step {
   const holder = new LockHolder(options, modules);
   const { rng } = modules;

@@ -57,7 +57,6 @@ type Client = Pick<KvClient, "admin" | "list">;
 
 interface PlanOptions {
   readonly nameOf: (bucket: string) => string;
-  /** The cluster of which the backup was taken. */
   readonly cluster: ClusterName;
   readonly rows: Pick<LatestRows, "entries">;
   readonly signal: AbortSignal;

@@ -16,7 +16,6 @@ export interface RestoreChoices {
   readonly includeLeases?: boolean | undefined;
 }
 
-/** Writes the rows of a backup into one bucket. */
 export class RestoreWriter {
   kept = 0;
   /** Keys that were skipped because they are a lease, in the backup or in the cluster. */

@@ -82,7 +82,6 @@ async function reproposeValue(
   }
 }
 
-/** Waits until the repair has ended. */
 async function waitForRepair(
   client: KvClient,
   { key, options }: { key: Uint8Array; options: CallOptions },

@@ -38,7 +38,6 @@ interface InitFlags
 }
 
 interface Result extends Outcome {
-  /** The nodes to install. */
   readonly nodes: readonly InventoryNode[];
 }
 

@@ -11,7 +11,6 @@ export type Format =
 
 const ETCD = /^\s*\{\s*(?:"header"\s*:\s*\{[^{}]*\}\s*,\s*)?"kvs"\s*:\s*\[/;
 
-/** Detects the format from the first lines. */
 export async function formatOf(peeked: Peeked): Promise<Format> {
   const found = await peeked.look((head, isAll) => formatIn(head.toString("latin1"), isAll));
   return found ?? { kind: "lines" };

@@ -3,7 +3,6 @@ import type { KvCommand } from "../../kv-command.ts";
 import type { Choice } from "./reading.ts";
 import { listOf } from "../../settings/table.ts";
 
-/** Options that override the format detection. */
 export function addReadingOptions(command: KvCommand): KvCommand {
   return command
     .option(
@@ -15,7 +14,6 @@ export function addReadingOptions(command: KvCommand): KvCommand {
     .option("--encoding <NAME>", "the text encoding, such as windows-1252");
 }
 
-/** Picks the format options from the flags. */
 export function choiceOf(flags: Choice): Choice {
   const { encoding, delimiter: between, columns: names, keyColumn, valueColumn } = flags;
   return { encoding, delimiter: between, columns: names, keyColumn, valueColumn };

@@ -11,7 +11,6 @@ export interface Choice {
   readonly valueColumn?: string | undefined;
 }
 
-/** A text file that is being read. */
 export interface Reading {
   /** Without a byte order mark. */
   readonly chunks: AsyncIterable<Uint8Array>;

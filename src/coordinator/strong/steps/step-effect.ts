@@ -82,7 +82,6 @@ export class StepEvaluator {
     this.#modules = modules;
   }
 
-  /** The intent that the step is about. */
   intentIn(intents: Intents): Intent | undefined {
     const step = this.#step;
     // Release 0.8.0 queries without an id, and must also be told of a commit record. Its registers have one intent.
@@ -270,7 +269,6 @@ export class StepEvaluator {
     return { change };
   }
 
-  /** The key's record after the commit. */
   #valueAfterCommit(
     { staged, writes }: PendingIntent,
     { timestamp, latest }: AssignedTimestamp,

@@ -13,7 +13,6 @@ import { leastOf, type Weighted } from "./fair-shares.ts";
  */
 export class Deadlines {
   readonly #zoneOf: readonly (Zone | undefined)[];
-  /** The deadline of each member. */
   readonly #memberDeadlines: readonly number[];
   /** All members, the earliest deadline first. */
   readonly #membersByDeadline: readonly number[];

@@ -122,7 +122,6 @@ export function lwwTimestampAt(bytes: Uint8Array, start: number): HlcTimestamp {
   return u64At(bytes, start + FLAGS_OFFSET + 1) as HlcTimestamp;
 }
 
-/** Whether the record that begins at this offset has an expiry. */
 export function hasExpiryAt(bytes: Uint8Array, start: number): boolean {
   return ((bytes[start + FLAGS_OFFSET] ?? 0) & FLAG_EXPIRY) !== 0;
 }

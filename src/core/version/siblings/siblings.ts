@@ -136,7 +136,6 @@ export function survivors(
 
 type SiblingsState = Pick<SiblingsRecord, "entries" | "prunedUpTo" | "recent" | "retried">;
 
-/** The record with some of its parts replaced. */
 export function withChanges(
   key: RecordKey,
   { entries, prunedUpTo, recent, retried }: SiblingsRecord,

@@ -40,7 +40,6 @@ export function timestampOfBallot(ballot: Ballot): HlcTimestamp {
   return timestamp as HlcTimestamp;
 }
 
-/** The highest ballot with this timestamp. */
 export function lastBallotAt(timestamp: HlcTimestamp): Ballot {
   return ballotOf({ timestamp, actor: LAST_ACTOR });
 }

@@ -115,7 +115,6 @@ export class BucketPurger extends Worker {
     return { upTo, activity };
   }
 
-  /** This member's response to a peer. */
   respond(): ReplicaResponse<ReportBytes> {
     return { kind: "ok", value: utf8(JSON.stringify(this.state)) };
   }

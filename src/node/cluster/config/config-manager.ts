@@ -18,7 +18,6 @@ const PEER_LIST_OUTDATED =
 
 interface ConfigManagerModules extends BaseModules {
   readonly self: NodeId;
-  /** Whether the configuration still includes this node. */
   readonly includesSelf: (clusterConfig: ClusterConfig) => boolean;
   readonly client: Pick<ConfigClient, "send">;
   readonly current: CurrentConfig;
@@ -61,7 +60,6 @@ export class ConfigManager {
   #hasPeerWithSameVersion = false;
   /** The version that each peer reported last. */
   readonly #peerVersions = new Map<NodeId, number>();
-  /** The highest of `#peerVersions`. */
   #highestPeerVersion = 0;
   /** The stored configuration includes this node. `isMember` also covers a removal that only peers have reported. */
   #isListed = true;
@@ -142,7 +140,6 @@ export class ConfigManager {
     }
   }
 
-  /** Called when a peer has reported its configuration version. */
   onHeartbeatResponse(peer: NodeId, version: number): void {
     this.#peerVersions.set(peer, version);
     // The maximum can decrease. If only n2 had version 8 and n2 loses its disk, nobody can supply that version any

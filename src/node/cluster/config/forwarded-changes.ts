@@ -15,7 +15,6 @@ interface ForwardedChangesModules {
   readonly membership: Pick<Membership, "isAtLeast">;
 }
 
-/** Forwards configuration changes from a coordinator-only node to a member. */
 export class ForwardedChanges {
   readonly #modules: ForwardedChangesModules;
 

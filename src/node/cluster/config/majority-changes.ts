@@ -60,7 +60,6 @@ interface Attempt {
   failures: string;
 }
 
-/** The members' responses to one request. */
 interface Votes {
   readonly responses: ReadonlyMap<NodeId, ConfigVote>;
   /** How many voters granted the request. */
@@ -379,7 +378,6 @@ export class MajorityChanges {
   }
 }
 
-/** Of the proposals that the promising voters have accepted, the one with the highest ballot. */
 function latestAccepted({ responses }: Votes): AcceptedConfig | undefined {
   const votes = [...responses.values()];
   const proposals = votes.flatMap((vote) => (vote.granted ? (vote.accepted ?? []) : []));

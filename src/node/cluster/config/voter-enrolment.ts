@@ -11,7 +11,6 @@ import type { Store } from "../../replica/store/store.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 import type { ConfigManager } from "./config-manager.ts";
 
-/** The timeout for one change of the voters. */
 const CHANGE_MS_MAX = 20_000;
 const RETRY_MS = 1_000;
 

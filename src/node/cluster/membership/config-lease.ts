@@ -78,7 +78,6 @@ export class ConfigLease {
     this.renew();
   }
 
-  /** Whether the lease is valid now. */
   get holds(): boolean {
     const { clock } = this.#modules;
     return clock.now() < this.#until.at && clock.wallMs() < this.#until.wallMs;

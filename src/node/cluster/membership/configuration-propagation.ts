@@ -21,7 +21,6 @@ interface ConfigurationPropagationModules extends MonitoredModules {
 export class ConfigurationPropagation {
   readonly #modules: ConfigurationPropagationModules;
   readonly #openedAt: Instant;
-  /** The newest version that is known to be in effect. */
   #versionInEffect = 0;
 
   constructor(modules: ConfigurationPropagationModules) {

@@ -25,7 +25,6 @@ const ABSENT_AFTER_MS = 2_000;
 type DiskState = "nothing" | "marker" | "list";
 
 interface LeaseHolder {
-  /** The version of the cluster configuration that it uses. */
   version: number;
   /** When it last sent a heartbeat and received this node's configuration version. */
   lastHeartbeatAt: Instant;

@@ -14,7 +14,6 @@ const STOP_MS_MAX = 1_000;
 /** A peer that sends a second heartbeat has read the response to the first. */
 const HEARTBEATS_TO_CONFIRM = 2;
 
-/** The state that this node reports in heartbeat responses. */
 type SelfReport = Omit<HeartbeatResponse, "now" | "wallMs" | "wantsReport">;
 
 interface HeartbeatsModules extends HeartbeatSenderModules {
@@ -122,7 +121,6 @@ export class Heartbeats {
     return ownState;
   }
 
-  /** This node's current heartbeat response. */
   ownState(): HeartbeatResponse {
     const { clock, report } = this.#modules;
     const reported = report();

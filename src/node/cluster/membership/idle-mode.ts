@@ -11,9 +11,7 @@ export interface IdleModeOptions extends IdleTrackerOptions {
 
 interface IdleModeModules extends BaseModules {
   readonly membership: Membership;
-  /** This node's current heartbeat response. */
   readonly ownState: () => HeartbeatResponse;
-  /** Called when idle mode ends. */
   readonly onEnd: () => void;
 }
 

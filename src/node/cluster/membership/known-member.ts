@@ -39,7 +39,6 @@ export interface DualClockTime {
   readonly wallMs: number;
 }
 
-/** What `Membership` shares with all of its parts. */
 export interface PeerTableModules extends ClusterModules {
   readonly self: NodeId;
   /** One entry for each peer, and none for this node. Only `PeerConnections` adds and deletes entries. */

@@ -45,16 +45,7 @@ const NON_MEMBER: LivenessSignals = {
 /**
  * Runs the failure detector of each peer, and reports which peers are alive. Suspicion affects only the order in
  * which replicas are queried, and how many requests an unresponsive peer gets. It never changes who is a member, or
- * what counts towards a quorum.
- *
- * The levels of `Liveness`, from the lowest:
- *
- *     away       not connected
- *     connected  it has not responded to a heartbeat on this connection
- *     answered   it has responded, but has sent no heartbeat of its own
- *     met        heartbeats have gone both ways, but it is silent now
- *     late       it responds, but not to every request, or not in time
- *     prompt     it is likely to respond immediately
+ * what counts towards a quorum. {@link Liveness} describes the levels.
  */
 export class LivenessMonitor {
   readonly #options: LivenessMonitorOptions;

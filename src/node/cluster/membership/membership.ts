@@ -117,12 +117,10 @@ export class Membership {
     this.#members.get(peer)?.connected(this.#modules.clock.now());
   }
 
-  /** Called when the peer has sent a heartbeat. */
   recordInboundHeartbeat(peer: NodeId): void {
     this.#members.get(peer)?.recordRequest();
   }
 
-  /** Called when the peer has responded to a heartbeat. */
   recordResponse(peer: NodeId, received: ReceivedHeartbeat): void {
     this.#members.get(peer)?.recordResponse(received, this.#modules.clusterConfig().version);
     // "In effect" means that no node uses an earlier configuration any more.
@@ -167,11 +165,7 @@ export class Membership {
     return this.isolationGuard.isRemoved;
   }
 
-  /**
-   * Compares the peer's {@link Liveness} with a level. Each level includes those before it: `away` (not connected),
-   * `connected`, `answered` (it has responded to a heartbeat), `met` (it has also sent one), `late` (it still responds,
-   * but not always in time) and `prompt`.
-   */
+  /** Compares the peer's {@link Liveness} with a level. Each level includes those before it. */
   isAtLeast(peer: NodeId, level: Liveness): boolean {
     return this.#monitor.isAtLeast(peer, level);
   }

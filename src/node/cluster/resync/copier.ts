@@ -51,7 +51,6 @@ export interface CopierOptions extends PageCopierOptions {
   readonly requestTimeoutMaxMs: number;
 }
 
-/** The partitions that a node's data directory is missing. */
 export interface MissingPartitions {
   /** The partitions to copy now. Empty until it is known what is missing, and that the sources have all of it. */
   checkToCopy(): readonly number[];
@@ -142,7 +141,6 @@ export class Copier extends Worker {
     this.#pages = new PageCopier(options, modules, this);
   }
 
-  /** The peers that block the copy, with the reason. */
   get blockers(): ReadonlyMap<NodeId, string> {
     return this.#blockerReasons;
   }

@@ -87,7 +87,6 @@ export class ResyncState {
   #missing: ReadonlySet<number>;
   /** The cluster configuration under which the partitions copied so far are complete. */
   #configuration: ClusterConfig;
-  /** Peers that have reported what they remember of this node. */
   readonly #reportingPeers = new Set<NodeId>();
   /** Peers that know this data directory, and no other one of this node. */
   readonly #confirmingPeers = new Set<NodeId>();
@@ -222,7 +221,6 @@ export class ResyncState {
     return confirmed.length >= majority(voters.size);
   }
 
-  /** Every peer has reported what it remembers of this node. */
   get hasAllPeerReports(): boolean {
     return this.#peers().every((peer) => this.#reportingPeers.has(peer));
   }

@@ -117,7 +117,6 @@ export class Resync {
     this.#onMissing = onMissing;
   }
 
-  /** The partitions that need a resync. */
   get missingPartitions(): MissingPartitions {
     return this.#resyncState;
   }
@@ -180,7 +179,6 @@ export class Resync {
     return { cause, partitions: missing.size, awaited: [...awaited, ...this.probation.awaited] };
   }
 
-  /** The state of the data directory, as heartbeats report it. */
   get reportedDirectory(): DirectoryState {
     const { state } = this.#modules.directory;
     return this.probation.isWaiting ? { ...state, position: 0 } : state;
@@ -217,7 +215,6 @@ export class Resync {
     } else this.#resyncState.store();
   }
 
-  /** Called when the cluster configuration has changed. */
   onConfig(): void {
     this.soleCopies.onConfig();
     this.probation.review();

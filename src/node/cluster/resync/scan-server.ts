@@ -145,7 +145,6 @@ function pageToSend(full: ScanPage, { through, digest }: KnownPage): ScanRespons
   return digest !== undefined && pageDigest(page) === digest ? "same" : page;
 }
 
-/** The storage key range of a partition, or of one bucket in it. */
 export function rangeOf(
   partition: number,
   bucket: BucketName | undefined,

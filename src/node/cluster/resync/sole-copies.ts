@@ -47,7 +47,6 @@ export class SoleCopies {
   readonly #self: NodeId;
   readonly #modules: ResyncStateModules;
   #loss: SalvageLoss;
-  /** `#loss.refusedBuckets` as a set. */
   #refused: ReadonlySet<BucketName>;
   #isAssessed: boolean;
   /** `suspect` or `accept` was called. */

@@ -73,7 +73,6 @@ export type ResyncEvent =
 /** A peer remembers a different or a more advanced data directory of this node, which proves a data loss. */
 interface Contradiction {
   readonly kind: "contradicted";
-  /** The directory ids that the peer remembers. */
   readonly rememberedIds: readonly string[];
   readonly ownId: string;
   readonly allPartitions: readonly number[];

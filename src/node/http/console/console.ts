@@ -108,7 +108,6 @@ async function respondWithFile(exchange: Exchange, file: ConsoleFile): Promise<v
   exchange.respond(200, headers, body);
 }
 
-/** A static file of the console or the playground. */
 interface ConsoleFile {
   readonly type: string;
   /** A hash of the uncompressed content. */

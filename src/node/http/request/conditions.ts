@@ -91,7 +91,6 @@ function parseEtags(name: string, text: string): readonly string[] {
   throw new KvError("header-invalid", `${name} must be * or quoted ETags, separated by commas`);
 }
 
-/** Whether the read is conditional on an ETag or a date. */
 export function isConditionalRead({ headers }: RequestHead): boolean {
   return headers["if-none-match"] !== undefined || ifModifiedSinceMs(headers) !== undefined;
 }

@@ -5,7 +5,6 @@ import { parseBucketName, parseKey, type BucketName, type Key } from "../../../c
 // Parses the request target, which is the path and query of the request line, into a bucket and a key. A key is bytes:
 // it is percent-encoded under /v1/kv/, and base64url under /v1/kv64/.
 
-/** Bucket, key and the raw query of a key route's request target. */
 export interface KeyTarget {
   readonly bucket: BucketName;
   readonly key: Key;

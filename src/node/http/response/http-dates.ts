@@ -14,7 +14,6 @@ export class HttpDates {
     this.#clock = clock;
   }
 
-  /** The `Date` header for the current time. */
   now(): string {
     const ms = this.#clock();
     const second = Math.floor(ms / 1_000);

@@ -1,7 +1,6 @@
 import { KvError } from "../../../core/errors.ts";
 import type { ReadResult } from "../../../ports/operations.ts";
 
-/** The error for a read that found no value, on its own or in a batch. */
 export function keyNotFound({
   version,
   expired,

@@ -52,7 +52,6 @@ interface NodeReport {
   readonly timestamp?: number | undefined;
 }
 
-/** This node's own report. */
 export function nodeReport(view: NodeView, traffic: Traffic, process: ProcessView): NodeReport {
   const rejection = notReadyReason(view);
   return {

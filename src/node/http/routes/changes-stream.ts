@@ -116,7 +116,6 @@ async function nextPage(
   }
 }
 
-/** The events of one stream. */
 class ChangeEvents {
   readonly #withValues: boolean;
   readonly #delivered = new RecentlyDelivered();

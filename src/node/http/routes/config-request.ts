@@ -15,7 +15,6 @@ import type { RouteModules } from "./route.ts";
 
 const BODY_BYTES_MAX = 16 * 1024;
 
-/** Changes the cluster configuration, and logs which user requested it. */
 export async function changeConfig(
   exchange: Exchange,
   { change, operations, telemetry, view }: RouteModules,

@@ -38,7 +38,6 @@ export interface Route {
   readonly isEnabled?: (modules: RouteModules) => boolean;
 }
 
-/** The parts of the node that the routes' handlers use. */
 export interface RouteModules {
   /** The coordinator. */
   readonly operations: Operations;
@@ -51,7 +50,6 @@ export interface RouteModules {
   /** Absent in the simulated test cluster, which has no authentication. */
   readonly clusterUsers?: ClusterUsers | undefined;
   readonly mirrors: Omit<Mirrors, "latest">;
-  /** The nodes that `kv dev` runs. */
   readonly dev: DevNodes;
   readonly diagnostics: Diagnostics;
   readonly telemetry: SystemTelemetry;

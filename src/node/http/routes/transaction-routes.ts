@@ -140,7 +140,6 @@ function attemptFor(operations: readonly TransactionOperation[], request: Reques
   return attempt;
 }
 
-/** Adds the key to the rejection of one operation. */
 function withKey(error: unknown, operations: readonly KeyAddress[]): unknown {
   if (!(error instanceof KvError)) return error;
   const failed = operations[error.data.index ?? -1];

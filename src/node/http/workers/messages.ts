@@ -18,7 +18,6 @@ export interface WorkerStart {
   readonly version: string;
   /** The worker's options. `config.id` is the member's id. */
   readonly config: Config;
-  /** The worker's own id. */
   readonly id: NodeId;
   /** The member's loopback port, to which the worker forwards the requests that only the member can serve. */
   readonly relay: RelayAddress;

@@ -35,7 +35,6 @@ const STEP_BYTES = 256 * MiB;
 
 interface RangeCompactorModules {
   readonly clock: Clock;
-  /** The size of the range in tables. */
   readonly sizeOf: (range: KeyRange) => Promise<number>;
   /** Whether the database can take a compaction now. */
   readonly canCompact: () => Promise<boolean>;
@@ -135,7 +134,6 @@ export class RangeCompactor extends Worker {
     this.wake(CHECK_EVERY_MS);
   }
 
-  /** Waits for the compaction in progress, and saves the counts. */
   override async close(): Promise<void> {
     await super.close();
     await this.#compactions.run(() => this.#saveCounts());

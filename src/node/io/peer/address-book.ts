@@ -8,7 +8,6 @@ import { addressText, type Address } from "../../../core/address.ts";
 export class AddressBook {
   /** From this node's options and the cluster configuration. Never empty. */
   #configured: readonly Address[];
-  /** The address that the peer advertises. */
   #advertised: Address | undefined;
   /** The address that another member has gossiped. */
   #gossiped: Address | undefined;
@@ -27,12 +26,10 @@ export class AddressBook {
     this.#next = firstOf(listed);
   }
 
-  /** The address to dial next. */
   get next(): Address {
     return this.#next;
   }
 
-  /** The address that the peer advertises. */
   get advertised(): Address | undefined {
     return this.#advertised;
   }
@@ -76,7 +73,6 @@ export class AddressBook {
     return true;
   }
 
-  /** Records a successful dial. */
   onDialSucceeded(at: Address): void {
     this.#lastReachedAt = at;
     this.#bestGuess = at;

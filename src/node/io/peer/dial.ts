@@ -41,7 +41,6 @@ export interface DialOptions {
   readonly identity: PeerIdentity;
   /** A random id of this process. */
   readonly run: string;
-  /** The address that this node advertises to its peers. */
   readonly ownAddress: Address | undefined;
   /** `all` permits a plaintext connection to a peer without TLS, while the cluster enables or disables TLS. */
   readonly tlsOptional: Config["tlsOptional"];

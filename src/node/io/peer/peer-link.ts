@@ -134,7 +134,6 @@ export class PeerLink {
       : this.#connectionState;
   }
 
-  /** The address that the peer advertises. */
   get advertisedAddress(): Address | undefined {
     return this.#addressBook.advertised;
   }
@@ -149,7 +148,6 @@ export class PeerLink {
     return this.#connection === undefined ? undefined : this.#peerProcess?.nodeInfo;
   }
 
-  /** Updates this peer's gauges. */
   showState(): void {
     const { peerInflight, peerQueued } = this.#modules.telemetry.metrics;
     const { id } = this.#options.peer;
@@ -181,7 +179,6 @@ export class PeerLink {
     if (this.#sweepTimer === undefined) this.#armSweep();
   }
 
-  /** Dials immediately, unless already connected or dialling. */
   dial(): void {
     if (this.#closed || this.#connection !== undefined || this.#dialling !== undefined) return;
     this.#redialTimer?.cancel();

@@ -52,7 +52,6 @@ interface PeerTransportModules extends BaseModules, DnsModules {
   readonly certificates?: Certificates | undefined;
 }
 
-/** The state that exists once the transport is open. */
 interface Opened {
   readonly listener: PeerListener | undefined;
   readonly linkTo: (peer: ReachablePeer) => PeerLink;
@@ -195,7 +194,6 @@ export class PeerTransport implements Transport {
     return this.#links.get(peer)?.nodeInfo;
   }
 
-  /** Updates the per-peer gauges. */
   showState(): void {
     for (const link of this.#links.values()) link.showState();
   }

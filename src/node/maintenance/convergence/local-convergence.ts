@@ -48,7 +48,6 @@ export class LocalConvergence {
     };
   }
 
-  /** Handles a peer's request. */
   respond(action: ConvergenceAction): ReplicaResponse<ReportBytes> {
     return { kind: "ok", value: utf8(JSON.stringify(this.handle(action))) };
   }

@@ -36,7 +36,6 @@ const PAGE_TIMEOUT_MS = 10_000;
 interface PeerSiteModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
-  /** Reads this site's records. */
   readonly feed: RecordFeed;
   readonly mirrorLink: MirrorLink | undefined;
 }

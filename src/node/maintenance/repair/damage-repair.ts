@@ -22,7 +22,6 @@ interface DamageRepairModules extends ClusterModules {
   readonly actor: () => ActorId;
   readonly commits: CommitQueue;
   readonly quarantine: Quarantine;
-  /** Switches this node to a new actor. */
   readonly renewActor: () => Promise<void>;
   readonly replicas: Replicas;
   readonly running: RunningOperations;
@@ -52,7 +51,6 @@ export class DamageRepair extends Worker {
   #due: Task[] = [];
   /** The tasks that pause after a failed attempt. */
   readonly #backingOff = new Set<Task>();
-  /** Counts the calls of `onPeerConnected`. */
   #connectCount = 0;
   /** The renewal in progress, which concurrent repairs share. */
   #renewal: Promise<void> | undefined;

@@ -24,7 +24,6 @@ const RATE_FACTOR = 10;
  */
 const FAILED_ATTEMPTS_MAX = 30;
 
-/** The keys that one peer has missed. */
 interface Missed {
   /** Record keys as Latin-1 text, so that the set compares them by value. */
   readonly keys: Set<string>;

@@ -148,11 +148,9 @@ export class TombstoneGc extends Worker {
   /** The first fence that this process has raised in this generation. A pass up to it began after the last restart. */
   #firstFenceOfRun: HlcTimestamp | undefined;
   #generation: string;
-  /** The generation in which the current pass began. */
   #passGeneration: string | undefined;
   /** The next local watermark, and for how much longer copies of older versions may be in flight. */
   #nextWatermark: { readonly compared: HlcTimestamp; leftMs: number } | undefined;
-  /** The work of the latest tick. */
   #tickWork: Promise<void> | undefined;
   /** The last fence that `adoptFence` has stored. `watermark.fence` rises before it is on disk, so it cannot tell. */
   #adoptedFence = NO_TIMESTAMP;
@@ -387,7 +385,6 @@ export class TombstoneGc extends Worker {
     return this.#tickWork;
   }
 
-  /** Raises the watermark and the fence if they are due. */
   async #advance(): Promise<void> {
     const { generation } = this.#modules;
     if (generation() !== this.#generation) {

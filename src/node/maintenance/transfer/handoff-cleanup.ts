@@ -46,7 +46,6 @@ interface HandoffCleanupModules extends TransferPaceModules {
   readonly checkDrained: () => boolean;
   /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
-  /** Switches this node to a new actor. */
   readonly renewActor: () => Promise<void>;
   readonly storage: MetadataStorage;
   readonly telemetry: Telemetry;

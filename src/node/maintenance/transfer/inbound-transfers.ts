@@ -70,7 +70,6 @@ export class InboundTransfers implements MissingPartitions {
     return this.#progress.left.length === 0;
   }
 
-  /** The number of partitions still to be copied. */
   get left(): number {
     return this.#progress.left.length;
   }

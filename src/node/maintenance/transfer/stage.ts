@@ -13,7 +13,6 @@ import type { Membership } from "../../cluster/membership/membership.ts";
 interface StageModules {
   readonly self: NodeId;
   readonly configManager: Pick<ConfigManager, "current" | "isBehind">;
-  /** This node's own state. */
   readonly ownership: {
     readonly isTransferring: boolean;
     readonly resync: { readonly isFullyInSync: boolean };

@@ -54,7 +54,6 @@ interface State {
   readonly marks: readonly LogMark[];
 }
 
-/** What the change log adds to a batch. */
 interface StagedEntries {
   readonly writes: readonly StorageWrite[];
   /** The batch needs an fsync, or an entry number could be used twice. */

@@ -110,7 +110,6 @@ interface CommitQueueModules extends BaseModules {
   readonly watermark: GcWatermark;
   /** The ids of applied writes, by which retries are recognised. */
   readonly history: WriteHistory;
-  /** The keys that have an intent. */
   readonly intents: OpenIntents;
   readonly intentLog: IntentLog;
   readonly leases: LeaseTimers;

@@ -20,7 +20,6 @@ import { NO_INTENTS } from "../../../core/version/strong/intent-list.ts";
 // sources lack is stale, for example because this disk was restored from a backup. Merging cannot remove it, since its
 // tombstone has been collected. The maintenance tasks `purge`, `discard`, `revert` and `correct` remove it instead.
 
-/** A write that is waiting in the commit queue. */
 export interface QueuedWrite {
   readonly key: RecordKey;
   /** The record to merge. undefined if `next` alone determines the result, or if a restore found no record. */

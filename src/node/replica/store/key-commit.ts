@@ -53,7 +53,6 @@ interface KeyCommitModules {
  */
 export class KeyCommit {
   readonly key: RecordKey;
-  /** The key as text, for use in Maps. */
   readonly keyText: string;
   readonly writers: QueuedWrite[];
   /** Writes rejected because a tombstone that superseded them may have been garbage-collected. Very rare. */
@@ -131,7 +130,6 @@ export class KeyCommit {
     this.replacedCharge = sizes.covers(this.key) ? chargeOf(this.key, replaced) : undefined;
   }
 
-  /** Applies one write to `merged`. */
   #apply(writer: QueuedWrite, fence: HlcTimestamp): void {
     const { record } = writer;
     if (writer.next !== undefined) {
@@ -155,7 +153,6 @@ export class KeyCommit {
     if (record.mode !== "strong") this.#modules.history.noteArrived(this.key, record, this.merged);
   }
 
-  /** Compares `merged` with the stored record, `before`. */
   #describeChange(before: KvRecord | undefined): void {
     // The maintenance task `rewrite` stores the record as if the old one were unknown, which removes any orphaned value
     // or index entry. It skips a quarantined key: without its corrupt bytes, the key would look absent after a restart.

@@ -48,7 +48,6 @@ export class Quarantine {
     return this.#keys.size === 0;
   }
 
-  /** The quarantined keys that satisfy the predicate. */
   filter(isOneOf: (key: RecordKey) => boolean): readonly RecordKey[] {
     return this.#keys.size === 0 ? [] : [...this.#keys.values()].filter(isOneOf);
   }

@@ -80,10 +80,7 @@ export class SpaceWatch extends Worker {
       : undefined;
   }
 
-  /**
-   * The most that the next batch may write in large records. `admits` ignores sizes, which suffices only for small ones
-   * such as tombstones.
-   */
+  /** See `FreeSpace.largeBytesMax`. */
   get largeBytesMax(): number {
     return this.#freeSpace.largeBytesMax;
   }

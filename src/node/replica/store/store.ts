@@ -204,7 +204,6 @@ export class Store implements StoreParts {
     });
   }
 
-  /** Starts monitoring the free space. */
   start(): void {
     this.space.start();
   }

@@ -13,7 +13,6 @@ const CONFIG_KEY = metaKey("document");
 /** A configuration salvaged from a corrupt database. The node may have acknowledged newer ones. */
 const SALVAGED_KEY = metaKey("salvaged-document");
 
-/** The cluster configuration found at startup. */
 export interface FoundConfig {
   readonly clusterConfig: ClusterConfig;
   /** It was stored normally, not salvaged, so no change that this node acknowledged is missing. */

@@ -7,7 +7,6 @@ import { isOperator } from "../node/user.ts";
 
 const COLUMNS = ["User", "Role", "Buckets", "Authentication", "Requests/s"];
 
-/** The Users tab. */
 export function Users() {
   return isOperator.value ? <UsersCard /> : <Empty>Only operators can list the users.</Empty>;
 }

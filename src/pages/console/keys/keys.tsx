@@ -15,7 +15,6 @@ const configVersion = computed(() =>
   Math.max(0, ...(nodes.value?.nodes ?? []).map(({ status }) => status?.documentVersion ?? 0)),
 );
 
-/** The Keys view: the bucket list or the key browser. */
 export function Keys() {
   const place = placeOf(address.value.replace(/^#?\/?keys/, ""));
   // Forms show the bucket's TTL, so the list follows every change of the cluster configuration.

@@ -1,4 +1,3 @@
-/** Sleeps for `ms`, or until the signal aborts. */
 export function pause(ms: number, end: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (end.aborted) return resolve();

@@ -37,7 +37,6 @@ export const place = computed<readonly string[]>(() =>
     .filter((part, index) => part !== "" || index > 0),
 );
 
-/** Builds the `href` of a route. */
 export function linkTo(...parts: readonly string[]): string {
   return `#/${parts.map(encodeURIComponent).join("/")}`;
 }

@@ -3,7 +3,6 @@ import { majority } from "../../../core/buckets/bucket.ts";
 import { LATE_PEER } from "../../../core/membership/failure-detector.ts";
 import type { DevNode, NodeReport } from "./nodes-response.ts";
 
-/** The status label of a node. */
 export interface NodeState {
   readonly word: string;
   readonly tone: "good" | "warn" | "bad" | "quiet";

@@ -33,7 +33,6 @@ export interface NodeReport {
   readonly process?: ProcessView;
 }
 
-/** A placeholder report for a node that the response does not list. */
 export function unreachableReport(node: string): NodeReport {
   return { node, state: "unreachable", reason: null, status: null, traffic: null };
 }

@@ -11,7 +11,6 @@ export interface Absence {
   readonly observedBy: CollectionOperation;
 }
 
-/** The history of one element of a set. */
 export class SetElement {
   readonly name: string;
   readonly additions: Addition[] = [];

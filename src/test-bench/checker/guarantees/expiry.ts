@@ -96,14 +96,12 @@ class Bounds {
     return operation.call + Math.max(coordinator.least, reported) - GRANULARITY;
   }
 
-  /** Whether a get was called too late to return a version with this expiry. */
   isTooLate(read: Operation, expiresAt: number): boolean {
     const { marginMs = 0, timersEndAt = -Infinity } = this.#options.leaseLimitsOf?.(read) ?? {};
     return this.earliest(read) >= expiresAt + marginMs && read.call >= timersEndAt;
   }
 }
 
-/** What is known about the expiry of one version. */
 interface Lifetime {
   /** The operation that reported the expiry time. */
   readonly reporter: Operation | undefined;

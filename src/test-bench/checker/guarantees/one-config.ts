@@ -111,7 +111,6 @@ function settled(clusterConfig: ClusterConfig): ClusterConfig {
   return { ...clusterConfig, buckets: new Map(buckets) };
 }
 
-/** Whether the attempt may have made this version. */
 function mayMake(
   { call, outcome, clusterConfig }: RequestedChange,
   { at, clusterConfig: made }: SeenConfig,

@@ -1,7 +1,6 @@
 import { Evidence } from "../evidence.ts";
 import type { Finding } from "../history.ts";
 
-/** How a node's process exited. */
 export interface NodeExit {
   readonly at: number;
   /** `code 1`, `SIGKILL`. */
@@ -10,7 +9,6 @@ export interface NodeExit {
   readonly expected: boolean;
 }
 
-/** The exits and the log of one node in a run. */
 export interface NodeEvents {
   readonly node: string;
   readonly exits: readonly NodeExit[];

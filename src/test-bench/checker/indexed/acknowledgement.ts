@@ -1,7 +1,6 @@
 import type { Operation } from "../history.ts";
 import type { VersionHistory } from "./version-history.ts";
 
-/** An acknowledged write, and the attempt that was acknowledged. */
 export interface Acknowledgement {
   readonly version: VersionHistory;
   readonly by: Operation;

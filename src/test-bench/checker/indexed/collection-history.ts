@@ -1,12 +1,10 @@
 import type { Addition, CollectionOperation, CollectionRead } from "../collection-operation.ts";
 
-/** A successful read and its result. */
 export interface CompletedRead<T> {
   readonly operation: CollectionRead;
   readonly value: T;
 }
 
-/** The history of one set or counter. */
 export interface CollectionHistory<A, T> {
   readonly key: string;
   readonly additions: readonly (Addition & { readonly value: A })[];

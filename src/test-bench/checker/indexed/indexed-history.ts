@@ -43,7 +43,6 @@ export class IndexedHistory implements History {
     }
   }
 
-  /** The keys of buckets that keep siblings. */
   get siblings(): readonly SiblingHistory[] {
     return (this.#siblings ??= siblingHistories(this));
   }

@@ -3,7 +3,6 @@ import type { Operation, ReplicaRecord } from "../history.ts";
 import { sessionsOf, type Session } from "./session.ts";
 import { VersionHistory, type Read } from "./version-history.ts";
 
-/** One replica's final record, and the history of that version. */
 export interface FinalRecord {
   readonly node: string;
   readonly record: ReplicaRecord;

@@ -93,7 +93,6 @@ interface Covering {
   readonly by: number;
 }
 
-/** The history of one key in a `siblings` bucket. */
 export class SiblingHistory {
   readonly key: string;
   readonly writes = new Map<string, SiblingWrite>();

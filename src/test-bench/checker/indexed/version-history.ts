@@ -140,7 +140,6 @@ export function precedes(earlier: VersionHistory, later: VersionHistory): boolea
   return earlier.sync && earlier.surelyAckedAt < later.call && earlier.w >= later.queriesFrom;
 }
 
-/** A successful get and the version that it returned. */
 export interface Read {
   readonly operation: Operation;
   readonly version: VersionHistory;

@@ -56,7 +56,6 @@ interface Sighting {
   firstSeenEnd: number;
 }
 
-/** What is known of all versions of one key. */
 class Sightings {
   readonly #versions = new Map<string, Sighting>();
   readonly #plainValues: boolean;

@@ -59,7 +59,6 @@ export class KeyAttempts<A extends StrongAttempt> {
     this.endedBefore = highestBefore(endings, byToken);
   }
 
-  /** When the first attempt of this write was called. */
   firstCall({ writeId, call }: A): number {
     return writeId === undefined ? call : (this.#firstCalls.get(writeId) ?? call);
   }

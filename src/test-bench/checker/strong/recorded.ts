@@ -15,7 +15,6 @@ import { mutualExclusion } from "./locks.ts";
  */
 const LEASE_SHARE_CHECKED = 0.9;
 
-/** The checkers for the atomic counters and the locks of a history file, from any store. */
 export function coordinationCheckers({ collections = [] }: History): readonly Checker[] {
   return [
     ...(collections.some(hasResult) ? [atomicCounter] : []),

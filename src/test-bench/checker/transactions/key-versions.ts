@@ -45,7 +45,6 @@ export class KeyVersions {
     this.versions.push({ timestamp, writer, step, readers: [], low: 0, high: 0 });
   }
 
-  /** Sorts the versions and links their writers. */
   link(report: Report): void {
     const { key, versions } = this;
     versions.sort((a, b) => a.timestamp - b.timestamp);

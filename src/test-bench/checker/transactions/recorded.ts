@@ -3,7 +3,6 @@ import type { Finding, History, TransactionOperation } from "../history.ts";
 import { strictSerializable } from "./strict-serializable.ts";
 import { describe, type Transaction } from "../transaction.ts";
 
-/** `strictSerializable` for the transactions of a history file. */
 export function serializableTransactions({ transactions = [] }: History): Finding {
   const { violations, ...finding } = strictSerializable(transactions.map(transactionOf));
   // The checker copies what it merges, but keeps each request's steps.

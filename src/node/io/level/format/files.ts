@@ -59,7 +59,6 @@ export async function orDamage<T>(reading: Promise<T>): Promise<T | DecodeError>
   }
 }
 
-/** The names of the write-ahead logs. */
 export async function logsIn(database: string): Promise<readonly string[]> {
   return (await readdir(database)).filter((name) => name.endsWith(".log"));
 }

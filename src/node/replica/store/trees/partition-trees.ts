@@ -4,7 +4,6 @@ import { MerkleTree } from "../../../../core/merkle/merkle-tree.ts";
 // The Merkle trees in memory: one for each bucket in each partition. `TreeStore` updates them, and `tree-journal.ts`
 // stores them.
 
-/** What one changed record does to its tree. */
 export interface TreeUpdate {
   readonly partition: number;
   readonly bucket: BucketName;
@@ -16,7 +15,6 @@ export interface TreeUpdate {
   readonly addedKeys: number;
 }
 
-/** The trees of all buckets that have records in one partition. */
 export class PartitionTrees {
   readonly trees = new Map<BucketName, MerkleTree>();
   /** The trees may not match the records, and must be rebuilt before they are used. */

@@ -29,7 +29,6 @@ export interface HashedRecord extends HashedKey {
 interface TreeScan extends Pick<Observer, "indexes" | "partition"> {
   /** The record keys of the partition, or of one bucket in it. */
   readonly range: ScanRange;
-  /** The number of leaves in the bucket's new tree. */
   readonly leafCountOf: (bucket: BucketName) => number;
   /** Awaited after each page, so that the caller can pace the scan or index the keys. */
   readonly onPage: (keys: readonly RecordKey[]) => Promise<void>;

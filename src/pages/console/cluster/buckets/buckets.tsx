@@ -17,7 +17,6 @@ import { SearchField } from "../../../parts/search-field.tsx";
 /** The search field appears from this many buckets on. */
 const SEARCHED_FROM = 8;
 
-/** The bucket list, with the guarantees of each bucket. */
 export function Buckets({ chosen }: { readonly chosen: string | undefined }) {
   const [search, setSearch] = useState("");
   const [isCreating, setCreating] = useState(false);

@@ -17,7 +17,6 @@ export const NAMES = Object.keys(PROPERTIES) as readonly PropertyName[];
 /** The text of each form field. An empty field is not sent. */
 export type Typed = Readonly<Partial<Record<PropertyName, string>>>;
 
-/** The field texts for an existing bucket. */
 export function typedOf(bucket: Bucket): Typed {
   return Object.fromEntries(
     NAMES.filter((name) => name in bucket).map((name) => [name, String(bucket[name] ?? "none")]),

@@ -19,7 +19,6 @@ import { listed } from "../../../../health/names.ts";
 
 const NO_NODES = { dev: null, nodes: [] };
 
-/** The member table, with the status of each member. */
 export function Members({ aside }: { readonly aside?: ComponentChildren }) {
   const status = newest.value;
   if (status === undefined) return null;

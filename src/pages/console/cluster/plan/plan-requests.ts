@@ -32,7 +32,6 @@ export async function makePlan(spec: PlanRequest): Promise<void> {
   await Promise.all([refreshNodes(), refreshPlan()]);
 }
 
-/** Cancels every change in progress. */
 export async function cancelPlan(): Promise<void> {
   await requestJson<PlanStatus>(`v1/plan?${CHANGE_PARAMETERS}`, { method: "DELETE" });
   await Promise.all([refreshNodes(), refreshPlan()]);

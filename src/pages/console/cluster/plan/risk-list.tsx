@@ -7,7 +7,6 @@ import { parseBucketName, parseNodeId } from "../../../../core/ids.ts";
 import { dataAtRisk, type DataRisk } from "../../../../core/layout/data-at-risk.ts";
 import type { Layout } from "../../../../core/layout/layout.ts";
 
-/** Lists the data at risk, by bucket. */
 export function RiskList({
   dead,
   description,

@@ -1,7 +1,6 @@
 import type { Plan } from "../../../../client/calls/plan-calls.ts";
 import { percentOf } from "../../../../health/plans/uneven.ts";
 
-/** Formats a number of partitions as a share of all keys. */
 export function shareText(partitions: number): string {
   if (partitions === 0) return "–";
   const text = percentOf(partitions);

@@ -15,7 +15,6 @@ const TITLES: Readonly<Record<Step["kind"], string>> = {
   copies: "Change replica count",
 };
 
-/** The form fields for one step of the draft plan. */
 export function StepFields({
   onChange,
   onRemove,

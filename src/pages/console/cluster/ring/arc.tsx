@@ -14,7 +14,6 @@ const FONT_SIZE_MAX = 32;
 const LETTER = 0.6;
 const PADDING = 14;
 
-/** A member's arc on the inner circle, with its name. */
 export function Arc({ owner, isUnreachable, isLit }: ArcProps) {
   const [inner, outer] = RADIUS.arcs;
   const { transition, from, label: name, to } = owner;

@@ -4,7 +4,6 @@ import type { Focus } from "./focus.ts";
 import { listed } from "../../../../health/names.ts";
 import type { Ring } from "./model/owners.ts";
 
-/** The caption that describes the focused member or partition. */
 export function captionOf(
   focus: Focus | undefined,
   { owners, slots }: Ring,

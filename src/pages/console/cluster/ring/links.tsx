@@ -37,7 +37,6 @@ export function BackgroundLinks({ ring }: { ring: Ring }) {
   );
 }
 
-/** Lines from a member to all of its partitions. */
 export function MemberLinks({ id, ring }: { readonly id: string; readonly ring: Ring }) {
   const owner = ring.owners.find((one) => one.id === id);
   if (owner === undefined) return null;

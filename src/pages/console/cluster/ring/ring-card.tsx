@@ -10,7 +10,6 @@ import { partitionOfKey } from "./partition-of-key.ts";
 import { RingPicture } from "./ring.tsx";
 import { absent, ring, shownBucket, shownFocus, availabilities, chosenBucket } from "./shown.ts";
 
-/** The partition map, with its key search and caption. */
 export function RingCard() {
   const [focus, shown] = [shownFocus.value, ring.value];
   if (shown === undefined) {
@@ -47,7 +46,6 @@ export function RingCard() {
   );
 }
 
-/** The legend for the marks outside the ring. */
 function Trouble() {
   const count = (isReadable: boolean, isWritable: boolean): number =>
     availabilities.value.filter(

@@ -17,7 +17,6 @@ interface RingProps {
   readonly shown: Focus | undefined;
   /** One for each partition. */
   readonly availabilities: readonly PartitionAvailability[];
-  /** The unreachable members. */
   readonly unreachable: ReadonlySet<string>;
 }
 

@@ -33,7 +33,6 @@ export function FirstSteps() {
   );
 }
 
-/** Shows which replicas store the first key, and what to try next. */
 function StoredKey({ stored: { key, n, replicas } }: { stored: Stored }) {
   const isDev = (nodes.value?.dev ?? null) !== null;
   return (

@@ -8,7 +8,6 @@ import { startWrite } from "../../keys/write/start-write.ts";
 /** The bucket that every new cluster has. */
 export const BUCKET = "default";
 
-/** The result of storing the first key. */
 export interface Stored {
   readonly key: string;
   /** The replicas that have the key on disk; undefined if the user may not inspect replicas. */

@@ -65,7 +65,6 @@ export function factsOf(nodes: readonly NodeReport[]): Facts {
   return { release, byNode: new Map(hasDetails ? facts : []) };
 }
 
-/** Returns the number of node cards per row. */
 export function columnsFor(count: number): number {
   if (count <= CHOICES[0]) return Math.max(CHOICES[2], count);
   const empty = (columns: number): number => (columns - (count % columns)) % columns;

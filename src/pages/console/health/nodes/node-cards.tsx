@@ -9,7 +9,6 @@ import { NodeCard } from "./node-card.tsx";
 /** From this many nodes on, the cards are compact. */
 const MANY = 13;
 
-/** A card for each node, with its controls. */
 export function NodeCards() {
   const response = nodes.value;
   if (response === undefined) return null;

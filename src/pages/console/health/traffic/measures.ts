@@ -1,6 +1,5 @@
 import { rateText, timeText, type Figures } from "../../../../health/traffic/figures.ts";
 
-/** One line of a chart. */
 export interface Measure {
   readonly name: string;
   /** The CSS class that sets the colour. */

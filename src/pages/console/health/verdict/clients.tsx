@@ -6,7 +6,6 @@ import { abilities, health } from "./current.ts";
 /** The maximum number of bucket names in a row. */
 const NAMED_MAX = 6;
 
-/** Shows the current read and write availability. */
 export function Clients() {
   const known = abilities.value;
   if (known === undefined) return null;
@@ -63,7 +62,6 @@ function percentText(share: number): string {
   return `${Math.round(percent)}%`;
 }
 
-/** A table of the unavailable partitions, by bucket. */
 function Troubles({ troubles }: { troubles: readonly Trouble[] }) {
   return (
     <table class="small">

@@ -5,7 +5,6 @@ import { nodes } from "../../node/nodes.ts";
 import { isStale, verdict } from "./current.ts";
 import { Mark } from "./mark.tsx";
 
-/** The overall health, and the number of ready nodes. */
 export function Headline() {
   const found = verdict.value;
   const all = nodes.value?.nodes ?? [];

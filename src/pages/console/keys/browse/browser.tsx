@@ -29,7 +29,6 @@ interface BrowserProps {
   readonly place: KeysPlace;
 }
 
-/** The key browser: the key list of a bucket, and the detail pane beside it. */
 export function Browser({ bucket, place }: BrowserProps) {
   const shown = useRef<ByteText>(undefined);
   const folder = folderFor(place, shown.current);
@@ -87,7 +86,6 @@ export function Browser({ bucket, place }: BrowserProps) {
   );
 }
 
-/** The breadcrumb of the current folder. */
 function Crumbs({ bucket, folder }: { bucket: string; folder: ByteText }) {
   const folders = foldersOf(folder, separatorOf(folder, []));
   const parts = folders.at(-1) === folder || folder === "" ? folders : [...folders, folder];
@@ -116,7 +114,6 @@ interface PaneProps {
   readonly folder: ByteText;
 }
 
-/** The detail pane beside the key list. */
 function Pane({ bucket, place: { key, pane }, folder }: PaneProps) {
   if (pane === "changes") return <Changes key={folder} bucket={bucket} prefix={key ?? folder} />;
   // A draft stays open if the user loses the role while typing.
@@ -132,7 +129,6 @@ interface FolderProps {
   readonly open: ByteText | undefined;
 }
 
-/** The folders and keys directly in a folder. */
 function Folder({ bucket, folder, open }: FolderProps) {
   const [separator, setSeparator] = useState<Separator>();
   const listing = useListing(

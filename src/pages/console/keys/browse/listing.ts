@@ -24,7 +24,6 @@ export type Start = { readonly cursor: string } | { readonly from: ByteText } | 
 
 export type ReadPage = (start: Start, signal: AbortSignal) => Promise<Page>;
 
-/** Turns listed keys into rows. */
 export interface RowCollector {
   readonly collect: (rows: readonly Row[], keys: readonly ByteText[]) => readonly Row[];
   /** Skips keys that would add no rows. */
@@ -49,7 +48,6 @@ export interface Listed {
   readonly error: unknown;
 }
 
-/** Lists the keys of a folder page by page, on demand. */
 export class Listing {
   readonly #listed = signal<Listed>({
     rows: [],

@@ -9,7 +9,6 @@ interface ListResponse {
   readonly cursor: string | null;
 }
 
-/** Returns a function that reads pages of the keys with this prefix. */
 export function pagesOf(bucket: string, prefix: ByteText, limit: number = PAGE_KEYS): ReadPage {
   return async (start, signal) => {
     const query = [

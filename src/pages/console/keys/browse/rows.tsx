@@ -84,7 +84,6 @@ function countText({ rows, rowsBefore, keysRead, isBusy, isComplete }: Listed): 
   return isComplete ? `${shown} (end of list)` : `${shown} (more available)`;
 }
 
-/** Moves the focus between rows with the arrow keys. */
 function moveByArrows(event: KeyboardEvent): void {
   const step = { ArrowDown: "nextElementSibling", ArrowUp: "previousElementSibling" } as const;
   const way = event.key === "ArrowDown" || event.key === "ArrowUp" ? step[event.key] : undefined;

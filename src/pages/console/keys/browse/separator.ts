@@ -4,7 +4,6 @@ import type { ByteText } from "../names/byte-text.ts";
 export const SEPARATORS = ["/", ":"] as const;
 export type Separator = (typeof SEPARATORS)[number];
 
-/** Detects the separator from the prefix or, failing that, from the first keys. */
 export function separatorOf(prefix: ByteText, keys: readonly ByteText[]): Separator {
   const last = SEPARATORS.find((sign) => prefix.endsWith(sign));
   if (last !== undefined) return last;

@@ -9,7 +9,6 @@ import { linkToFolder } from "../names/place.ts";
 import { modeText } from "./format.ts";
 import { SearchField } from "../../../parts/search-field.tsx";
 
-/** The list from which the user selects a bucket. */
 export function BucketList({ buckets }: { buckets: readonly Bucket[] }) {
   const [wanted, setWanted] = useState("");
   const usage = useUsage();

@@ -6,7 +6,6 @@ const MODES: ReadonlyMap<string, string> = new Map([
   ["strong", "strong (linearizable)"],
 ]);
 
-/** The name of a mode, with a short explanation. */
 export function modeText(mode: string): string {
   return MODES.get(mode) ?? mode;
 }

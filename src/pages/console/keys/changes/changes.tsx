@@ -25,11 +25,9 @@ const TONES: Readonly<Record<Change["what"], Tone>> = {
 
 interface ChangesProps {
   readonly bucket: Bucket;
-  /** Only keys with this prefix are shown. */
   readonly prefix: ByteText;
 }
 
-/** The live change feed of a bucket. */
 export function Changes({ bucket, prefix }: ChangesProps) {
   return bucket.changes === "on" ? (
     <LiveChanges bucket={bucket} prefix={prefix} />

@@ -20,7 +20,6 @@ interface KeyViewProps {
   readonly pane: Pane;
 }
 
-/** The detail pane of a key, with the Value tab, the Replicas tab for operators, and the Lock tab in a strong bucket. */
 export function KeyView({ bucket, keyName, pane: wanted }: KeyViewProps) {
   const tabs = TABS.filter(
     ([tab]) =>

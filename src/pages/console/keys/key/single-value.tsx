@@ -15,7 +15,6 @@ import { decodeText } from "../value/content/charset.ts";
 import { Content } from "../value/content/content.tsx";
 import { ValueFacts } from "../value/value-facts.tsx";
 
-/** A single value, with its metadata and actions. */
 export function SingleValue(props: AboutValue & { readonly found: Found }) {
   const { bucket, keyName, found, action, onAction, onChanged } = props;
   const text =

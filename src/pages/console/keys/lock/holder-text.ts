@@ -4,7 +4,6 @@ import { sizeText } from "../../../../core/config/byte-size.ts";
 
 const LENGTH_MAX = 200;
 
-/** How a lock's value names its holder. */
 export function holderText({ value }: Found): string {
   const text = utf8Text(value);
   if (text === undefined || text.length > LENGTH_MAX)

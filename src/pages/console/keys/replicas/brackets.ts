@@ -10,7 +10,6 @@ const SETS_OF_MANY_MAX = 2;
 /** From this many replicas on, the figure is compact. */
 export const MANY = 6;
 
-/** One possible result of a read, with the replica sets that produce it. */
 export interface ReadResult {
   readonly outcome: string;
   readonly versions: readonly string[];
@@ -26,14 +25,12 @@ export interface Bracket {
   readonly result: number;
 }
 
-/** The possible results of a read with one value of R. */
 export interface ReadLine {
   readonly r: number;
   /** A single result means that it does not matter which replicas respond. */
   readonly results: readonly ReadResult[];
   /** Brackets that do not overlap share a lane. */
   readonly lanes: readonly (readonly Bracket[])[];
-  /** The number of replica sets that are not drawn. */
   readonly setsLeftOut: number;
 }
 

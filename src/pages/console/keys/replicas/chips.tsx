@@ -30,7 +30,6 @@ function placeOf(dot: string, { versions }: VersionLabels): number {
   return versions.findIndex((version) => version.dot === dot);
 }
 
-/** Returns the CSS class for the colour of a version. */
 export function colourOf(dot: string | undefined, labels: VersionLabels): string {
   const place = dot === undefined ? -1 : placeOf(dot, labels);
   return place < 0 ? "colourless" : `version-${place % COLOURS}`;

@@ -18,7 +18,6 @@ import { whenText } from "../value/format.ts";
 import { sizeText } from "../../../../core/config/byte-size.ts";
 import { Chips } from "./chips.tsx";
 
-/** The refresh interval. */
 const POLL_INTERVAL_MS = 3_000;
 
 /** The Replicas tab: each replica's versions of a key, and what reads would return. */

@@ -4,7 +4,6 @@ import type { ByteText } from "../names/byte-text.ts";
 /** The actions that a user can take on a key. */
 export type Action = "edit" | "replace" | "merge" | "expiry" | "add" | "delete";
 
-/** The props shared by all views of a value. */
 export interface AboutValue {
   readonly bucket: Bucket;
   readonly keyName: ByteText;

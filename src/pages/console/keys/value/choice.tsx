@@ -7,7 +7,6 @@ interface ChoiceProps<Option extends string> {
   readonly onChoose: (option: Option) => void;
 }
 
-/** A segmented control that selects one of a few options. */
 export function Choice<Option extends string>(props: ChoiceProps<Option>) {
   const { label, options, chosen, onChoose } = props;
   if (options.length < 2) return null;

@@ -6,7 +6,6 @@ import { requestJson, Refusal } from "../../../parts/request.ts";
 import { base64urlOf, type ByteText } from "../names/byte-text.ts";
 import { REQUEST_TIMEOUT_MS } from "../timeout.ts";
 
-/** A key of a bucket. */
 export interface KeyAddress {
   readonly bucket: string;
   readonly key: ByteText;

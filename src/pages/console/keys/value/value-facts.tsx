@@ -13,7 +13,6 @@ const KINDS: Readonly<Record<Kind, string>> = {
   binary: "binary",
 };
 
-/** The metadata of a value. */
 export function ValueFacts({ found }: { found: Found | Sibling }) {
   const now = useNow();
   const { value, contentType, contentEncoding, lastModified, expiresAt } = found;

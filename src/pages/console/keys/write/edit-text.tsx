@@ -22,7 +22,6 @@ interface EditTextProps {
   readonly onCancel: () => void;
 }
 
-/** The editor for a text value. */
 export function EditText(props: EditTextProps) {
   const { bucket, keyName, seen, text, label = "Value", action = "Save", onDone, onCancel } = props;
   const previousType = contentsOf(seen)[0]?.contentType ?? "";

@@ -16,7 +16,6 @@ export function guardOf(mode: string, seen: ReadResult): Readonly<Record<string,
   return mode === "siblings" && seen.context !== undefined ? { "KV-Context": seen.context } : {};
 }
 
-/** Whether two readings are the same version of the key. */
 export function isSame(seen: ReadResult, now: ReadResult): boolean {
   if (seen.kind === "absent" || now.kind === "absent") return seen.kind === now.kind;
   return seen.etag === now.etag;

@@ -16,7 +16,6 @@ import type { Content } from "./write.ts";
 
 const KEY_BYTES_MAX = 1_024;
 
-/** The form that creates a key. */
 export function NewKey({ bucket, folder }: { bucket: Bucket; folder: ByteText }) {
   const { name, mode } = bucket;
   const [typed, setTyped] = useState(textOf(folder) ?? "");

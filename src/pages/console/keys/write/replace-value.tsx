@@ -13,7 +13,6 @@ interface ReplaceValueProps {
   readonly onCancel: () => void;
 }
 
-/** The form that replaces the value of a key with new text or a file. */
 export function ReplaceValue({ bucket, keyName, seen, onDone, onCancel }: ReplaceValueProps) {
   const { draft, isChanged, fields } = useValueSource(
     bucket.valueBytesMax,

@@ -12,7 +12,6 @@ interface TextFieldProps {
   readonly onChange: (text: string) => void;
 }
 
-/** A textarea for a value. */
 export function TextField({ label, text, isFirst = false, onChange }: TextFieldProps) {
   const field = useFocus<HTMLTextAreaElement>(isFirst);
   const lines = text.split("\n", ROWS_MAX).length + 1;

@@ -32,7 +32,6 @@ interface ValueFormProps {
   /** @param now the concurrent value that the user has chosen to overwrite */
   readonly onSave: (content: Content, now?: ReadResult) => void;
   readonly onCancel: () => void;
-  /** The fields for the value. */
   readonly children: ComponentChildren;
 }
 

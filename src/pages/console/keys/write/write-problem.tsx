@@ -12,7 +12,6 @@ interface WriteProblemProps {
   readonly onOverwrite?: (now: ReadResult) => void;
 }
 
-/** Explains a failed write, and offers to overwrite or retry. */
 export function WriteProblem({ writing, onOverwrite }: WriteProblemProps) {
   const { error, retry, isBusy } = writing;
   if (error === undefined) return null;

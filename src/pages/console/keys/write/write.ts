@@ -26,7 +26,6 @@ export type Attempt =
   | { readonly kind: "written" }
   | { readonly kind: "unmet" | "failed" | "in-doubt"; readonly error: unknown };
 
-/** The requests that a write needs. */
 export interface WriteCalls {
   readonly read: (plan: WritePlan) => Promise<ReadResult>;
   readonly write: (plan: WritePlan, headers: Readonly<Record<string, string>>) => Promise<Attempt>;

@@ -24,7 +24,6 @@ export async function readCart(work: Work): Promise<ClientOp> {
   return { ...common, kind: "read", values, operation, acked: result?.quorum.acked, seen: [] };
 }
 
-/** Adds an item to the cart by read-modify-write. */
 export async function addToCart(work: Work, item: string): Promise<ClientOp> {
   const { ended, facts, common } = await done(work, () => add(work, item));
   const { result } = ended;

@@ -6,7 +6,6 @@ import type { Sizes } from "./requests.ts";
 /** The offset that separates two client events at the same virtual time. */
 const INSTANT_MS = 1e-6;
 
-/** One completed client operation. */
 export interface ClientOp {
   readonly kind: "read" | "write";
   readonly client: number;

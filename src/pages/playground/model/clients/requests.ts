@@ -12,7 +12,6 @@ import type { MessageSummary } from "../cluster/message-summary.ts";
 const TIMEOUT_MS = 1_000;
 const GRACE_MS = 100;
 
-/** The read and write quorums that clients request. */
 export interface Sizes {
   readonly r: number;
   readonly w: number;
@@ -84,7 +83,6 @@ interface Call<T> {
   readonly machine: PlayingMachine;
   readonly summary: MessageSummary;
   readonly perform: (operations: Operations) => Promise<T>;
-  /** Describes the response message. */
   readonly response: (result: T) => MessageSummary;
 }
 

@@ -8,7 +8,6 @@ import type { ClientOp } from "./history.ts";
 import { get, put, shown } from "./requests.ts";
 import { done, type Facts, type Work } from "./work.ts";
 
-/** Reads the value of the key, or all of its siblings. */
 export async function readValue(work: Work): Promise<ClientOp> {
   const { memory } = work;
   const { ended, facts, common } = await done(work, () => get(work.caller));

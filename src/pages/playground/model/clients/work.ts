@@ -14,7 +14,6 @@ export interface Memory {
   context: string | undefined;
 }
 
-/** The context of one client operation. */
 export interface Work {
   readonly caller: Caller;
   readonly client: number;
@@ -30,7 +29,6 @@ export type Ended<T> =
       readonly error: KvError;
     };
 
-/** The fields that every operation in a history has. */
 export interface Facts {
   readonly client: number;
   readonly key: string;

@@ -22,7 +22,6 @@ export const SEED_MAX = 999_999;
 export const MODES: readonly Mode[] = ["lww", "siblings", "strong"];
 export const HABITS: readonly Habit[] = ["value", "cart"];
 
-/** The default settings. */
 export const DEFAULT_SETTINGS: Settings = {
   nodes: 3,
   n: 3,

@@ -15,7 +15,6 @@ export interface Flight {
 /** How long a lost message stays visible. */
 const FADE_MS = 4;
 
-/** Tracks the messages about the key that are in flight. */
 export class Traffic {
   /** Called for every message that is sent. */
   onSent: (flight: Flight) => void = () => {};

@@ -11,7 +11,6 @@ interface Tally {
   readonly refused: number;
 }
 
-/** One line of the event log. */
 export interface Entry {
   readonly number: number;
   readonly atMs: number;

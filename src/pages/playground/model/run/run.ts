@@ -74,7 +74,6 @@ export class Run {
     return this.#history.ops;
   }
 
-  /** Whether the run has reached its limit of steps or time. */
   get isFull(): boolean {
     return this.steps.length >= STEPS_MAX || this.nowMs >= RUN_MS_MAX;
   }

@@ -1,7 +1,6 @@
 import type { Run } from "./run.ts";
 import type { Step, Taken } from "./step.ts";
 
-/** The steps of an earlier run, for replay. */
 export class Script {
   readonly #steps: readonly Taken[];
   readonly #isExact: boolean;
@@ -21,7 +20,6 @@ export class Script {
     return this.#taken >= this.#steps.length;
   }
 
-  /** Removes and returns the next step, if it is due. */
   next(run: Run): Step | undefined {
     const next = this.#steps[this.#taken];
     if (next === undefined || !this.#isDue(next, run)) return undefined;

@@ -30,7 +30,6 @@ export interface Story {
   };
 }
 
-/** Whether a chapter that started at `begunMs` has finished. */
 export function isOver({ lastsMs = 0 }: Chapter, run: Run, begunMs: number): boolean {
   return run.nowMs >= begunMs + lastsMs && !run.isBusy;
 }

@@ -16,7 +16,6 @@ const TOO_FEW: ReadonlySet<ErrorCode> = new Set([
   "starting-or-draining",
 ]);
 
-/** Returns the verdict on a client operation that has just completed. */
 export function assess(op: ClientOp, ops: readonly ClientOp[], scene: Scene): Verdict {
   const found = findingOf(op, ops, scene);
   return { ...found, tone: TONES[found.kind], client: op.client, op: op.kind };
@@ -110,7 +109,6 @@ function ofWrite(write: ClientOp, scene: Scene): Fault {
   return { kind: "stored", title: "Stored", sentence };
 }
 
-/** Explains why a client operation failed. */
 function refusalOf(op: ClientOp, error: KvError, scene: Scene): Fault {
   const { kind, node } = op;
   if (kind === "write" && error.outcome === "unknown") return unknown(op, error);

@@ -9,7 +9,6 @@ import { counted, named } from "./format.ts";
 /** A verdict without the client that it applies to. */
 export type Fault = Pick<Verdict, "kind" | "title" | "sentence" | "instead" | "missed">;
 
-/** Explains why a read missed an acknowledged write. */
 export function faultOf(read: ClientOp, { name, isGuaranteed }: Missed, scene: Scene): Fault {
   const disk = diskWith(name, scene);
   if (disk !== undefined) return lostWrite(name, disk.node, scene);

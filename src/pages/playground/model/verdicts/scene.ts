@@ -1,7 +1,6 @@
 import type { Settings } from "../cluster/settings.ts";
 import { has } from "../clients/names.ts";
 
-/** A failed disk, and the values that it stored for the key. */
 export interface LostDisk {
   readonly node: string;
   readonly values: readonly string[];

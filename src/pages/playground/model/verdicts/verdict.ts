@@ -25,7 +25,6 @@ export type VerdictKind =
 
 export type VerdictTone = "good" | "warn" | "bad" | "quiet";
 
-/** The assessment of one client operation. */
 export interface Verdict {
   readonly kind: VerdictKind;
   readonly tone: VerdictTone;

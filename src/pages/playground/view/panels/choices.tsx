@@ -22,7 +22,6 @@ interface ChoicesProps {
   readonly session: Session;
 }
 
-/** Describes the consistency that the quorums give. */
 function meaningOf({ r, w }: Chosen, { mode, n }: Settings): string {
   if (mode === "strong") return "A strong bucket always uses a majority quorum.";
   return r + w > n
@@ -30,7 +29,6 @@ function meaningOf({ r, w }: Chosen, { mode, n }: Settings): string {
     : "R + W ≤ N: a read may be stale.";
 }
 
-/** The Settings panel: the cluster, the bucket and the workload. */
 export function Choices({ chosen, session }: ChoicesProps) {
   const { habit, mode } = session.settings.value;
   const { hasWorkload } = chosen;
@@ -78,7 +76,6 @@ interface OptionsProps<T extends string> {
   readonly onChoose: (chosen: T) => void;
 }
 
-/** A radio group in which each option has a description. */
 function Options<T extends string>({ name, all, words, chosen, onChoose }: OptionsProps<T>) {
   return (
     <fieldset>

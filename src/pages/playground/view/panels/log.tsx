@@ -4,7 +4,6 @@ import type { Session } from "../play/session.ts";
 
 const SUMS_MIN = 8;
 
-/** The event log panel. */
 export function Log({ session }: { session: Session }) {
   const list = useRef<HTMLDivElement>(null);
   const { value: entries } = session.player.entries;

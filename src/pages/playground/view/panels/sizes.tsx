@@ -2,7 +2,6 @@ import { NODES } from "../../model/cluster/settings.ts";
 import type { Picture } from "../../model/run/picture.ts";
 import type { Session } from "../play/session.ts";
 
-/** The selectors for R, W, N and the number of nodes. */
 export function Sizes({ chosen, session }: { chosen: Pick<Picture, "r" | "w">; session: Session }) {
   const { mode, n, nodes } = session.settings.value;
   const { r, w } = chosen;

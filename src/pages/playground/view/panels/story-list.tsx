@@ -3,7 +3,6 @@ import { DEFAULT_SETTINGS } from "../../model/cluster/settings.ts";
 import { STORIES } from "../../model/stories/stories.ts";
 import type { Session } from "../play/session.ts";
 
-/** The navigation between the scenarios and the sandbox. */
 export function StoryList({ session }: { session: Session }) {
   const { value: scene } = session.scene;
   const currentStory = "story" in scene ? scene.story : undefined;

@@ -74,7 +74,6 @@ export class Session {
     else this.player.play();
   }
 
-  /** Starts autoplay from the current chapter. */
   startAutoplay(): void {
     if (this.scene.value.kind !== "story") return;
     this.scene.value = { ...this.scene.value, isAuto: true };
@@ -106,7 +105,6 @@ export class Session {
     this.player.press(...steps);
   }
 
-  /** Returns a link to the current state. */
   link(): string {
     const { run } = this.player;
     if (run !== undefined && run.steps.length > 0) history.replaceState(null, "", addressOf(run));

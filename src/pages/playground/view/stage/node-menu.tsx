@@ -15,7 +15,6 @@ interface NodeMenuProps {
   readonly onClose: () => void;
 }
 
-/** The menu of faults for one node and its links. */
 export function NodeMenu({ node, picture, session, onClose }: NodeMenuProps) {
   const { aheadMs, id, number } = node;
   const menu = useRef<HTMLDivElement>(null);

@@ -10,7 +10,6 @@ interface NodeProps {
 
 const SIBLINGS_MAX = 3;
 
-/** A node, with the values that it stores for the key. */
 export function Node({ node, at, radius }: NodeProps) {
   const { id, isReplica, state, values } = node;
   const kind = isReplica ? state : `${state} bystander`;

@@ -11,7 +11,6 @@ import { Chip } from "./token.tsx";
 /** The width used until the stage has been measured. */
 const FIRST_WIDTH = 800;
 
-/** The diagram of the cluster, with the controls of its nodes and clients. */
 export function Stage({ picture, session }: { picture: Picture; session: Session }) {
   const stage = useRef<HTMLDivElement>(null);
   const width = useWidth(stage);
@@ -175,7 +174,6 @@ interface ClientProps {
   readonly session: Session;
 }
 
-/** A client, with its two buttons and its last result. */
 function Client({ node, picture, session }: ClientProps) {
   const { client, id, number } = node;
   const isCart = session.settings.value.habit === "cart";

@@ -18,7 +18,6 @@ export function turnOf({ x, y }: Point): number {
   return (Math.atan2(x, -y) / (2 * Math.PI) + 1) % 1;
 }
 
-/** A sector of a ring. */
 export interface Sector {
   readonly inner: number;
   readonly outer: number;
