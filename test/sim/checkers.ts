@@ -7,8 +7,8 @@ import {
 } from "../../src/test-bench/checker/check-all.ts";
 import type { Checker, Operation } from "../../src/test-bench/checker/history.ts";
 import { linearizableRegister } from "../../src/test-bench/checker/linearizable/linearizable-register.ts";
-import { expiry, type Deciding } from "../../src/test-bench/checker/guarantees/expiry.ts";
-import { oneConfig } from "../../src/test-bench/checker/guarantees/one-config.ts";
+import { expiry, type Deciding } from "../support/checkers/expiry.ts";
+import { oneConfig } from "../support/checkers/one-config.ts";
 import { lostSiblings } from "../../src/test-bench/checker/guarantees/lost-siblings.ts";
 import { monotonicReads } from "../../src/test-bench/checker/guarantees/monotonic-reads.ts";
 import { monotonicWrites } from "../../src/test-bench/checker/sessions/monotonic-writes.ts";

@@ -12,14 +12,6 @@ export function identityOf(
   return content === undefined ? deletedBy(writeId) : utf8Text(content.value);
 }
 
-/**
- * Whether the write can still be identified. A replica may keep only a placeholder for an expired
- * sibling.
- */
-export function isKnown({ content, expiresAt }: Pick<Version, "content" | "expiresAt">): boolean {
-  return content !== undefined || expiresAt === undefined;
-}
-
 export function deletedBy(writeId: string): string {
   return `${writeId}${DELETED}`;
 }

@@ -9,11 +9,8 @@ import {
   type Finding,
   type History,
 } from "../../../src/test-bench/checker/history.ts";
-import { liveness } from "../../../src/test-bench/checker/guarantees/liveness.ts";
-import {
-  processHealth,
-  type NodeEvents,
-} from "../../../src/test-bench/checker/guarantees/process-health.ts";
+import { liveness } from "../../support/checkers/liveness.ts";
+import { processHealth, type NodeEvents } from "../../support/checkers/process-health.ts";
 import {
   FAULTS_FILE,
   HISTORY_FILE,

@@ -1,9 +1,6 @@
 /** Starts and watches the processes of a fault run, or of a benchmark that changes a cluster under load. */
 import process from "node:process";
-import {
-  processHealth,
-  type NodeExit,
-} from "../../../src/test-bench/checker/guarantees/process-health.ts";
+import { processHealth, type NodeExit } from "../../support/checkers/process-health.ts";
 import type { Finding } from "../../../src/test-bench/checker/history.ts";
 import {
   startCluster,

@@ -10,9 +10,10 @@ import { isMetadataEntry } from "../../../src/core/version/metadata-record.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
 import { encodeStrong, type StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import type { Version } from "../../../src/core/version/version.ts";
-import { deletedBy, isKnown } from "../../../src/test-bench/workload/identity.ts";
+import { deletedBy } from "../../../src/test-bench/workload/identity.ts";
 import { seen } from "../../../src/test-bench/drivers/quorate-connection.ts";
 import { versionOf } from "../../../src/test-bench/workload/value.ts";
+import { isKnown } from "../../support/checkers/known-write.ts";
 
 const DIGEST_LETTERS = 16;
 /** Marks a missing record, so that the replica counts as diverged from those that have the key. */

@@ -2,12 +2,11 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { copyFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { replicaLines } from "../../../src/test-bench/checker/lines/history-lines.ts";
 import { parsePeers } from "../../../src/core/config/config.ts";
 import { firstClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import type { Layout } from "../../../src/core/layout/layout.ts";
 import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
-import type { QuiescentPeriod } from "../../../src/test-bench/checker/guarantees/liveness.ts";
+import type { QuiescentPeriod } from "../../support/checkers/liveness.ts";
 import { createBucket, storeOf } from "../../../src/test-bench/drivers/quorate.ts";
 import type { Need } from "../nemesis/fault.ts";
 import { Nemesis } from "../nemesis/nemesis.ts";
@@ -28,6 +27,7 @@ import {
 } from "../../../src/test-bench/workload/recorder.ts";
 import { dumpReplica, placementOf, withoutAbsent, type DumpedKeys } from "./replica-dump.ts";
 import { timeoutMsOf, type RunOptions } from "./run-options.ts";
+import { replicaLines } from "../../support/checkers/history-lines.ts";
 
 const PLAIN_BUCKET = "jepsen-plain-http";
 /**

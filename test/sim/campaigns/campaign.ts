@@ -1,4 +1,4 @@
-import { Sometimes } from "../../../src/test-bench/checker/sometimes.ts";
+import { Sometimes } from "../../support/checkers/sometimes.ts";
 import { statesText } from "../states/required-states.ts";
 import { unlessAborted } from "./interruption.ts";
 import { verdictOf, type RunSummary, type RunVerdict } from "./verdict.ts";

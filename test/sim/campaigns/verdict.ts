@@ -1,6 +1,6 @@
 import { inspect } from "node:util";
 import type { Finding } from "../../../src/test-bench/checker/history.ts";
-import type { Sometimes } from "../../../src/test-bench/checker/sometimes.ts";
+import type { Sometimes } from "../../support/checkers/sometimes.ts";
 
 /** What a campaign needs to know about a run, of one cluster or of two. */
 export interface RunSummary {

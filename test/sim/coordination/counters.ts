@@ -3,7 +3,7 @@ import type {
   CounterAttempt,
   StrongAttempt,
 } from "../../../src/test-bench/checker/strong-attempt.ts";
-import { checkCounters } from "../../../src/test-bench/checker/strong/counters.ts";
+import { checkCounters } from "../../support/checkers/counters.ts";
 import { utf8Text } from "../../../src/core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../../src/core/hlc.ts";
 import type { Increment } from "../../../src/core/version/update.ts";

@@ -1,7 +1,7 @@
-import type { QuiescentPeriod } from "../../../src/test-bench/checker/guarantees/liveness.ts";
+import type { QuiescentPeriod } from "../../support/checkers/liveness.ts";
 import type { Finding, History } from "../../../src/test-bench/checker/history.ts";
 import type { LockAttempt, StrongAttempt } from "../../../src/test-bench/checker/strong-attempt.ts";
-import { checkLocks } from "../../../src/test-bench/checker/strong/locks.ts";
+import { checkLocks } from "../../support/checkers/locks.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../../src/core/hlc.ts";
 import { parseWriteId } from "../../../src/core/ids.ts";

@@ -28,9 +28,10 @@ import {
 } from "../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";
 import { seenSibling } from "../clients/attempt.ts";
-import { identityOf, isKnown } from "../../../src/test-bench/workload/identity.ts";
+import { identityOf } from "../../../src/test-bench/workload/identity.ts";
 import { Hold, type MessageFilter } from "./hold.ts";
 import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
+import { isKnown } from "../../support/checkers/known-write.ts";
 
 /** Longer than any operation may take: what has not happened by then never will. */
 const SETTLE_MS = 10_000;

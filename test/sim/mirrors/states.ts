@@ -1,4 +1,4 @@
-import type { Sometimes } from "../../../src/test-bench/checker/sometimes.ts";
+import type { Sometimes } from "../../support/checkers/sometimes.ts";
 import type { Mode } from "../../../src/core/buckets/bucket.ts";
 import { FAULTS, type MirrorScenario } from "./scenario.ts";
 

@@ -1,4 +1,4 @@
-import { Sometimes } from "../../../src/test-bench/checker/sometimes.ts";
+import { Sometimes } from "../../support/checkers/sometimes.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../src/core/errors.ts";
 import { parseBucketName, parseKey, type BucketName } from "../../../src/core/ids.ts";

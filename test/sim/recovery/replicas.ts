@@ -10,7 +10,7 @@ import { REPAIR } from "../../../src/core/version/strong/condition.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
 import { encodeStrong, type StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import type { Operations, ReadRequest } from "../../../src/ports/operations.ts";
-import { identityOf, isKnown } from "../../../src/test-bench/workload/identity.ts";
+import { identityOf } from "../../../src/test-bench/workload/identity.ts";
 import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 import { seenSibling } from "../clients/attempt.ts";
 import { isStrong, keysOf } from "../scenario/scenario.ts";
@@ -19,6 +19,7 @@ import type { World } from "../world/world.ts";
 import { untilConverged } from "./caught-up.ts";
 import { retryIfOverloaded } from "./retry-if-overloaded.ts";
 import { HEAL_MS_MAX } from "./heal.ts";
+import { isKnown } from "../../support/checkers/known-write.ts";
 
 /** The pause before each proposal that makes a register's replicas converge. */
 const PROPOSAL_PAUSE_MS = 50;

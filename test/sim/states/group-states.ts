@@ -13,7 +13,7 @@ import {
 import type { RecordKey } from "../../../src/core/record-key.ts";
 import type { ReplicaResponse } from "../../../src/core/response.ts";
 import type { Message } from "../../../src/simulation/adapters/in-process-network.ts";
-import type { Sometimes } from "../../../src/test-bench/checker/sometimes.ts";
+import type { Sometimes } from "../../support/checkers/sometimes.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 
 interface Sender {

@@ -1,4 +1,4 @@
-import type { Sometimes } from "../../../src/test-bench/checker/sometimes.ts";
+import type { Sometimes } from "../../support/checkers/sometimes.ts";
 import type { ScenarioConstraints } from "../scenario/scenario.ts";
 
 const REQUIRED_OF_RETRIES: readonly string[] = [

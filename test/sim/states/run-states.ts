@@ -1,5 +1,5 @@
 import type { Operation } from "../../../src/test-bench/checker/history.ts";
-import type { Sometimes } from "../../../src/test-bench/checker/sometimes.ts";
+import type { Sometimes } from "../../support/checkers/sometimes.ts";
 import type { Scenario } from "../scenario/scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";

@@ -1,4 +1,4 @@
-import type { LeaseLimits } from "../../../src/test-bench/checker/guarantees/expiry.ts";
+import type { LeaseLimits } from "../../support/checkers/expiry.ts";
 import type { Operation } from "../../../src/test-bench/checker/history.ts";
 import { latin1Text } from "../../../src/core/encoding/bytes.ts";
 import { parseRecordKey } from "../../../src/core/record-key.ts";

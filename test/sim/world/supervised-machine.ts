@@ -1,4 +1,4 @@
-import type { ClockRange } from "../../../src/test-bench/checker/guarantees/expiry.ts";
+import type { ClockRange } from "../../support/checkers/expiry.ts";
 import type { Operations } from "../../../src/ports/operations.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { isFinal } from "../../../src/core/layout/finalisation.ts";

@@ -1,6 +1,6 @@
 import { Evidence } from "../../../src/test-bench/checker/evidence.ts";
 import type { Operation } from "../../../src/test-bench/checker/history.ts";
-import { Sometimes } from "../../../src/test-bench/checker/sometimes.ts";
+import { Sometimes } from "../../support/checkers/sometimes.ts";
 import type { BucketProperties } from "../../../src/core/buckets/bucket.ts";
 import { parseNodeId, type NodeId } from "../../../src/core/ids.ts";
 import { decodeRequest } from "../../../src/core/messages/request.ts";

@@ -5,7 +5,7 @@ import type { Application, Found } from "../../../bench/steady/application.ts";
 import { RecordedKey } from "../../../bench/steady/key.ts";
 import { isSound, SteadyLoad, type Verified } from "../../../bench/steady/steady-load.ts";
 import type { Mode } from "../../../src/core/buckets/bucket.ts";
-import { processHealth } from "../../../src/test-bench/checker/guarantees/process-health.ts";
+import { processHealth } from "../../support/checkers/process-health.ts";
 import { valueOf } from "../../../src/test-bench/workload/value.ts";
 
 const ABSENT: Found = { values: [] };

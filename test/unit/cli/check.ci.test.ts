@@ -8,7 +8,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterAll, describe, expect, test } from "vitest";
-import { historyLines, replicaLines } from "../../../src/test-bench/checker/lines/history-lines.ts";
 import type { History } from "../../../src/test-bench/checker/history.ts";
 import { operationFields } from "../../../src/test-bench/checker/lines/operation-line.ts";
 import { kv } from "../../support/processes/shell.ts";
@@ -22,6 +21,7 @@ import {
 } from "../test-bench/checker/support/operations.ts";
 import { longHistory } from "../test-bench/checker/support/long-history.ts";
 import { sibling } from "../test-bench/checker/support/siblings-store.ts";
+import { replicaLines, historyLines } from "../../support/checkers/history-lines.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "kv-check-"));
 afterAll(() => rmSync(folder, { recursive: true }));

@@ -1,6 +1,5 @@
-import { hex, latin1 } from "../../encoding/bytes.ts";
 import { ACTOR_BYTES } from "../../causal/vector-clock.ts";
-import { ByteReader, ByteWriter } from "../../encoding/codec.ts";
+import { ByteWriter, type ByteReader } from "../../encoding/codec.ts";
 import type { HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";
 import type { Dot } from "../dot.ts";
@@ -26,12 +25,6 @@ export function ballotOf({ timestamp, actor }: Dot): Ballot {
   SCRATCH.u64(timestamp);
   SCRATCH.hex(actor);
   return ballotAt(SCRATCH.source, 0);
-}
-
-export function dotOfBallot(ballot: Ballot): Dot {
-  const bytes = latin1(ballot);
-  const timestamp = new ByteReader(bytes).u64() as HlcTimestamp;
-  return { timestamp, actor: hex(bytes.subarray(8)) as ActorId };
 }
 
 export function timestampOfBallot(ballot: Ballot): HlcTimestamp {

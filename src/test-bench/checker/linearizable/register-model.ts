@@ -1,5 +1,7 @@
-import { GRANULARITY } from "../guarantees/expiry.ts";
 import type { Operation, Present } from "../history.ts";
+
+/** Wall clocks are read in whole units. */
+export const GRANULARITY = 1;
 
 /** What a register holds, as a number; below 0: it was never written. */
 export type RegisterValue = number;

@@ -1,22 +1,26 @@
 import type { CollectionOperation } from "../collection-operation.ts";
 import {
-  allOperations,
   isOfCollection,
   isOfTransactions,
   type History,
   type Operation,
   type ReplicaRecord,
-  type ReplicaState,
   type TransactionOperation,
 } from "../history.ts";
 import { LineReader } from "./line-reader.ts";
-import {
-  lineFields,
-  operationLine,
-  operationOf,
-  siblingFields,
-  siblingOf,
-} from "./operation-line.ts";
+import { operationOf, siblingOf } from "./operation-line.ts";
+
+export interface MalformedLine {
+  /** The number of the file, among those that were parsed as one history, from 0. */
+  readonly file: number;
+  /** From 1. */
+  readonly line: number;
+  readonly problem: string;
+}
+
+export type ParsedHistory =
+  | { readonly kind: "history"; readonly history: History }
+  | { readonly kind: "malformed"; readonly lines: readonly MalformedLine[] };
 
 /**
  * A history as text: one JSON object a line, so that a harness can append while it runs, and a checker
@@ -58,33 +62,9 @@ import {
  *
  * A field that this format does not know is an error, not a comment: a misspelt `stamp` would otherwise
  * leave guarantees unchecked. Blank lines are allowed.
+ *
+ * @returns either the whole history or all malformed lines, because half a history proves nothing
  */
-export function* historyLines(history: History): Generator<string> {
-  for (const operation of allOperations(history)) yield operationLine(operation);
-  for (const replica of history.replicas) yield* replicaLines(replica);
-}
-
-export function* replicaLines({ node, records }: ReplicaState): Generator<string> {
-  yield JSON.stringify({ type: "replica", node });
-  for (const [key, record] of records) {
-    const siblings = record.siblings?.map(siblingFields);
-    yield JSON.stringify({ type: "record", node, key, ...lineFields(record), siblings });
-  }
-}
-
-export interface MalformedLine {
-  /** The number of the file, among those that were parsed as one history, from 0. */
-  readonly file: number;
-  /** From 1. */
-  readonly line: number;
-  readonly problem: string;
-}
-
-export type ParsedHistory =
-  | { readonly kind: "history"; readonly history: History }
-  | { readonly kind: "malformed"; readonly lines: readonly MalformedLine[] };
-
-/** Returns either the whole history or all malformed lines, because half a history proves nothing. */
 export function parseHistory(...files: readonly Iterable<string>[]): ParsedHistory {
   const parser = new Parser();
   for (const lines of files) parser.takeFile(lines);

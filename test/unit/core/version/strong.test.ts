@@ -3,14 +3,19 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
+import { hex, latin1, utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
-import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../../src/core/ids.ts";
+import {
+  parseActorId,
+  parseBucketName,
+  parseKey,
+  parseWriteId,
+  type ActorId,
+} from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import {
   ballotAfter,
   ballotOf,
-  dotOfBallot,
   NO_BALLOT,
   type Ballot,
 } from "../../../../src/core/version/strong/ballot.ts";
@@ -24,6 +29,8 @@ import {
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { newLwwRecord, timestamp, version } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
+import { ByteReader } from "../../../../src/core/encoding/codec.ts";
+import type { Dot } from "../../../../src/core/version/dot.ts";
 
 const KEY = recordKey(parseBucketName("b"), parseKey(utf8("k")));
 const ACTORS = [1, 2, 3].map((digit) => parseActorId(String(digit).repeat(24)));
@@ -200,3 +207,9 @@ describe("CASPaxos with three replicas", () => {
     expect(longest).toBeGreaterThan(5);
   });
 });
+
+function dotOfBallot(ballot: Ballot): Dot {
+  const bytes = latin1(ballot);
+  const timestamp = new ByteReader(bytes).u64() as HlcTimestamp;
+  return { timestamp, actor: hex(bytes.subarray(8)) as ActorId };
+}

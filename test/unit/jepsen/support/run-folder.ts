@@ -2,12 +2,12 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Operation } from "../../../../src/test-bench/checker/history.ts";
-import { replicaLines } from "../../../../src/test-bench/checker/lines/history-lines.ts";
 import { operationLine } from "../../../../src/test-bench/checker/lines/operation-line.ts";
 import { judge, type Judged, type RunFacts } from "../../../jepsen-like/harness/judge.ts";
 import type { FaultSpan } from "../../../../src/test-bench/workload/recorder.ts";
 import type { RunOptions } from "../../../jepsen-like/harness/run-options.ts";
 import { get, replicasHolding, put } from "../../test-bench/checker/support/operations.ts";
+import { replicaLines } from "../../../support/checkers/history-lines.ts";
 
 export const SECOND = 1e9;
 const OPTIONS: RunOptions = {

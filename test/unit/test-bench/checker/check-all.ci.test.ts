@@ -13,7 +13,7 @@ import {
   STRONG_CHECKERS,
 } from "../../../../src/test-bench/checker/check-all.ts";
 import { VIOLATIONS_MAX } from "../../../../src/test-bench/checker/evidence.ts";
-import { expiry } from "../../../../src/test-bench/checker/guarantees/expiry.ts";
+import { expiry } from "../../../support/checkers/expiry.ts";
 import type {
   Finding,
   History,

@@ -6,10 +6,10 @@
 // `add` and `read` act on a set or counter with the key "s". As in Jepsen, the type "info" is an unknown outcome.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { historyLines } from "../../../../src/test-bench/checker/lines/history-lines.ts";
 import type { AnyOperation, History } from "../../../../src/test-bench/checker/history.ts";
 import { add, get, history, put, read, refused, remove } from "./support/operations.ts";
 import { atomicHistory } from "./support/register-histories.ts";
+import { historyLines } from "../../../support/checkers/history-lines.ts";
 
 /** The first nine fields of every operation, in their order. */
 const FIELDS = ["process", "key", "op", "value", "call", "return", "type", "node", "error"];

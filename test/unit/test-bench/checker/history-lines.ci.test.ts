@@ -5,7 +5,6 @@
 // `add` and `read` act on a set or counter. In a line, `stamp` is the timestamp, and the type "info" an unknown outcome.
 import { describe, expect, test } from "vitest";
 import {
-  historyLines,
   parseHistory,
   type MalformedLine,
 } from "../../../../src/test-bench/checker/lines/history-lines.ts";
@@ -16,6 +15,7 @@ import {
 import { forAll } from "../../core/support/for-all.ts";
 import { add, get, put, read, refused } from "./support/operations.ts";
 import { atomicHistory } from "./support/register-histories.ts";
+import { historyLines } from "../../../support/checkers/history-lines.ts";
 
 const CAUSALITY = { blindWrites: "overwrite", siblingsMax: 32 };
 const SIBLING = { version: "a", dot: "9e-2k", stamp: 77 };

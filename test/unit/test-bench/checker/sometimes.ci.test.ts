@@ -1,6 +1,6 @@
 // `Sometimes` counts the interesting states that a series of fault tests has reached, as a measure of coverage.
 import { expect, test } from "vitest";
-import { Sometimes } from "../../../../src/test-bench/checker/sometimes.ts";
+import { Sometimes } from "../../../support/checkers/sometimes.ts";
 
 test("the coverage counter sums events across runs, and lists the required events that never occurred", () => {
   const run = new Sometimes();

@@ -5,10 +5,7 @@
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
 import { checkAll } from "../../../../../src/test-bench/checker/check-all.ts";
-import {
-  expiry,
-  type ClockRange,
-} from "../../../../../src/test-bench/checker/guarantees/expiry.ts";
+import { expiry, type ClockRange } from "../../../../support/checkers/expiry.ts";
 import { linearizableRegister } from "../../../../../src/test-bench/checker/linearizable/linearizable-register.ts";
 import { monotonicReads } from "../../../../../src/test-bench/checker/guarantees/monotonic-reads.ts";
 import { regular } from "../../../../../src/test-bench/checker/guarantees/regular.ts";

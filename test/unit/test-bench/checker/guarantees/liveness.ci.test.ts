@@ -5,7 +5,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Operation } from "../../../../../src/test-bench/checker/history.ts";
-import { liveness } from "../../../../../src/test-bench/checker/guarantees/liveness.ts";
+import { liveness } from "../../../../support/checkers/liveness.ts";
 import { forAll } from "../../../core/support/for-all.ts";
 import { get, put, refused } from "../support/operations.ts";
 

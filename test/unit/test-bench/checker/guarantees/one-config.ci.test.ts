@@ -8,7 +8,7 @@ import type {
   ConfigHistory,
   SeenConfig,
 } from "../../../../../src/test-bench/checker/config-history.ts";
-import { oneConfig } from "../../../../../src/test-bench/checker/guarantees/one-config.ts";
+import { oneConfig } from "../../../../support/checkers/one-config.ts";
 import { DEFAULT_BUCKET, type BucketProperties } from "../../../../../src/core/buckets/bucket.ts";
 import { parseNodeId } from "../../../../../src/core/ids.ts";
 import type { BucketChange } from "../../../../../src/core/layout/bucket-change.ts";

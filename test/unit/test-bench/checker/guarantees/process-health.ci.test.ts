@@ -1,6 +1,6 @@
 // Checks the exits and logs of the nodes after a fault test. The verdict "true" is a pass, and "false" a violation.
 import { describe, expect, test } from "vitest";
-import { processHealth } from "../../../../../src/test-bench/checker/guarantees/process-health.ts";
+import { processHealth } from "../../../../support/checkers/process-health.ts";
 
 const CLEAN_LOG = [
   '{"level":"info","msg":"peer connected"}',

@@ -11,10 +11,7 @@ import {
   SIBLINGS_CHECKERS,
 } from "../../../../../src/test-bench/checker/check-all.ts";
 import { falseSiblings } from "../../../../../src/test-bench/checker/guarantees/false-siblings.ts";
-import {
-  historyLines,
-  parseHistory,
-} from "../../../../../src/test-bench/checker/lines/history-lines.ts";
+import { parseHistory } from "../../../../../src/test-bench/checker/lines/history-lines.ts";
 import type {
   Causality,
   Operation,
@@ -27,6 +24,7 @@ import { summary } from "../../../../../src/test-bench/checker/summary.ts";
 import { forAll } from "../../../core/support/for-all.ts";
 import * as register from "../support/operations.ts";
 import { sibling, siblingsHistory, type SiblingsHistory } from "../support/siblings-store.ts";
+import { historyLines } from "../../../../support/checkers/history-lines.ts";
 
 type Overrides = Partial<Causality> & Partial<Operation>;
 

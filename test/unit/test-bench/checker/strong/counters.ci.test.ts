@@ -4,7 +4,7 @@
 import { describe, expect, test } from "vitest";
 import type { CounterAttempt } from "../../../../../src/test-bench/checker/strong-attempt.ts";
 import { counterOrder } from "../../../../../src/test-bench/checker/strong/counter-order.ts";
-import { checkCounters } from "../../../../../src/test-bench/checker/strong/counters.ts";
+import { checkCounters } from "../../../../support/checkers/counters.ts";
 import { SeededRng } from "../../../../../src/simulation/adapters/seeded-rng.ts";
 
 type Overrides = Partial<CounterAttempt>;

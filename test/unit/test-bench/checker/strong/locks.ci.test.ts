@@ -2,10 +2,7 @@
 // and `found` are the tokens of the version that a request required or found.
 import { describe, expect, test } from "vitest";
 import type { LockAttempt } from "../../../../../src/test-bench/checker/strong-attempt.ts";
-import {
-  checkLocks,
-  type LeaseMargins,
-} from "../../../../../src/test-bench/checker/strong/locks.ts";
+import { checkLocks, type LeaseMargins } from "../../../../support/checkers/locks.ts";
 
 type Overrides = Partial<LockAttempt>;
 

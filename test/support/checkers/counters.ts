@@ -1,10 +1,14 @@
-import { Evidence } from "../evidence.ts";
-import type { Finding } from "../history.ts";
-import { described, type CounterAttempt, type StrongAttempt } from "../strong-attempt.ts";
-import { counterOrder } from "./counter-order.ts";
-import { fencingTokens } from "./fencing-tokens.ts";
-import { grouped } from "../grouped.ts";
-import { byKey } from "./key-attempts.ts";
+import { Evidence } from "../../../src/test-bench/checker/evidence.ts";
+import type { Finding } from "../../../src/test-bench/checker/history.ts";
+import {
+  described,
+  type CounterAttempt,
+  type StrongAttempt,
+} from "../../../src/test-bench/checker/strong-attempt.ts";
+import { counterOrder } from "../../../src/test-bench/checker/strong/counter-order.ts";
+import { fencingTokens } from "../../../src/test-bench/checker/strong/fencing-tokens.ts";
+import { grouped } from "../../../src/test-bench/checker/grouped.ts";
+import { byKey } from "../../../src/test-bench/checker/strong/key-attempts.ts";
 
 /** All guarantees of atomic counters. The history must end with a get of each, or a lost increment may go unnoticed. */
 export function checkCounters(

@@ -1,5 +1,5 @@
-import { Evidence } from "../evidence.ts";
-import type { Finding } from "../history.ts";
+import { Evidence } from "../../../src/test-bench/checker/evidence.ts";
+import type { Finding } from "../../../src/test-bench/checker/history.ts";
 
 export interface NodeExit {
   readonly at: number;

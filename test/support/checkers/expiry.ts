@@ -1,10 +1,11 @@
-import { Evidence } from "../evidence.ts";
-import { grouped } from "../grouped.ts";
-import type { Checker, Operation } from "../history.ts";
-import { indexed } from "../indexed/indexed-history.ts";
-import type { KeyHistory } from "../indexed/key-history.ts";
-import type { VersionHistory } from "../indexed/version-history.ts";
-import { wording } from "../wording.ts";
+import { Evidence } from "../../../src/test-bench/checker/evidence.ts";
+import { grouped } from "../../../src/test-bench/checker/grouped.ts";
+import type { Checker, Operation } from "../../../src/test-bench/checker/history.ts";
+import { indexed } from "../../../src/test-bench/checker/indexed/indexed-history.ts";
+import type { KeyHistory } from "../../../src/test-bench/checker/indexed/key-history.ts";
+import type { VersionHistory } from "../../../src/test-bench/checker/indexed/version-history.ts";
+import { GRANULARITY } from "../../../src/test-bench/checker/linearizable/register-model.ts";
+import { wording } from "../../../src/test-bench/checker/wording.ts";
 
 /** The minimum and maximum by which one node's wall clock was ahead of the history's clock during the run. */
 export interface ClockRange {
@@ -34,9 +35,6 @@ export interface ExpiryOptions {
   /** If this returns undefined, the version that was read has an ordinary TTL. */
   readonly leaseLimitsOf?: (read: Operation) => LeaseLimits | undefined;
 }
-
-/** Wall clocks are read in whole units. */
-export const GRANULARITY = 1;
 
 /**
  * A version with a TTL counts as absent after its expiry, within the clock skew. The most advanced clock among the

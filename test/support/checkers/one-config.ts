@@ -1,13 +1,17 @@
-import { KvError } from "../../../core/errors.ts";
-import type { BucketChange } from "../../../core/layout/bucket-change.ts";
-import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
-import { changedConfig, type ConfigChange } from "../../../core/layout/config-change.ts";
-import { clusterConfigText, propertiesJson } from "../../../core/layout/config-json.ts";
-import { isFinal } from "../../../core/layout/finalisation.ts";
-import { FEATURES } from "../../../core/releases/features.ts";
-import type { RequestedChange, ConfigHistory, SeenConfig } from "../config-history.ts";
-import { Evidence } from "../evidence.ts";
-import type { Finding, History } from "../history.ts";
+import { KvError } from "../../../src/core/errors.ts";
+import type { BucketChange } from "../../../src/core/layout/bucket-change.ts";
+import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
+import { changedConfig, type ConfigChange } from "../../../src/core/layout/config-change.ts";
+import { clusterConfigText, propertiesJson } from "../../../src/core/layout/config-json.ts";
+import { isFinal } from "../../../src/core/layout/finalisation.ts";
+import { FEATURES } from "../../../src/core/releases/features.ts";
+import type {
+  RequestedChange,
+  ConfigHistory,
+  SeenConfig,
+} from "../../../src/test-bench/checker/config-history.ts";
+import { Evidence } from "../../../src/test-bench/checker/evidence.ts";
+import type { Finding, History } from "../../../src/test-bench/checker/history.ts";
 
 /**
  * The cluster configuration has a single history, and no acknowledged change is lost.

@@ -1,6 +1,6 @@
-import { Evidence } from "../evidence.ts";
-import type { AnyOperation, Finding } from "../history.ts";
-import { wording } from "../wording.ts";
+import { Evidence } from "../../../src/test-bench/checker/evidence.ts";
+import type { AnyOperation, Finding } from "../../../src/test-bench/checker/history.ts";
+import { wording } from "../../../src/test-bench/checker/wording.ts";
 
 /** A period without faults, on the history's clock. */
 export interface QuiescentPeriod {
