@@ -148,3 +148,7 @@ export function gather<I, T>(
   const onEach = collect(items, onResponse);
   items.forEach((item, at) => request(item, (response) => onEach(response, at)));
 }
+
+export function ok<const T>(value: T): ReplicaResponse<T> {
+  return { kind: "ok", value };
+}

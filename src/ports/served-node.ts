@@ -1,4 +1,4 @@
-import type { ScarceResource, DiskShortfall } from "../core/limits/free-space.ts";
+import type { ScarceResource, DiskShortfall, StorageSpace } from "../core/limits/free-space.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { ConfigChange } from "../core/layout/config-change.ts";
@@ -19,7 +19,6 @@ import type { Operations } from "./operations.ts";
 import type { ReportBytes } from "../core/messages/report.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { MemberUsage } from "../core/usage/usage.ts";
-import type { StorageSpace } from "./storage.ts";
 import type { CompactionAction, CompactionStatus } from "../core/compaction.ts";
 import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
 import type { Mirrors } from "./mirrors.ts";

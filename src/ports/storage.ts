@@ -1,3 +1,5 @@
+import type { StorageSpace } from "../core/limits/free-space.ts";
+
 // The interface to a node's disk: `Storage`, an ordered key-value map. LevelDB implements it in production (`node/io/level`),
 // and memory with injected faults in the simulator.
 
@@ -26,19 +28,6 @@ export interface CompactRequest {
   readonly afterFlush: () => Promise<void>;
   /** Checked between the steps. */
   readonly isCancelled: () => boolean;
-}
-
-/** The space on the disk that holds the storage, including what other programs use. */
-export interface StorageSpace {
-  readonly freeBytes: number;
-  /** The total and free numbers of inodes; both Infinity if the file system does not count them. */
-  readonly totalFiles: number;
-  readonly freeFiles: number;
-  readonly totalBytes: number;
-  /** The free space that the storage needs for its compactions, with a margin. */
-  readonly headroomBytes?: number;
-  /** The free space without which the storage cannot reclaim deleted data. */
-  readonly compactionBytes?: number;
 }
 
 /**

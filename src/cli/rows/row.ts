@@ -170,6 +170,6 @@ function instantOf(fields: Fields, name: string): string | undefined {
   throw malformed(`'${name}' is not a time such as 2026-01-31T12:00:00Z`);
 }
 
-function malformed(detail: string): CliError {
+export function malformed(detail: string): CliError {
   return new CliError(EXIT.usage, detail);
 }

@@ -77,16 +77,17 @@ export interface DiskShortfall {
   readonly deleteBytes: number;
 }
 
-interface DiskMeasurement {
+/** The space on the disk that holds the storage, including what other programs use. */
+export interface StorageSpace {
   readonly freeBytes: number;
-  readonly totalBytes: number;
-  /** The free space that the storage would like for its compactions, with a margin. Raises the default watermark. */
-  readonly headroomBytes?: number;
-  /** The minimum without which the storage cannot reclaim deleted data. */
-  readonly compactionBytes?: number;
-  /** Inodes. */
-  readonly freeFiles: number;
+  /** The total and free numbers of inodes; both Infinity if the file system does not count them. */
   readonly totalFiles: number;
+  readonly freeFiles: number;
+  readonly totalBytes: number;
+  /** The free space that the storage needs for its compactions, with a margin. Raises the default watermark. */
+  readonly headroomBytes?: number;
+  /** The free space without which the storage cannot reclaim deleted data. */
+  readonly compactionBytes?: number;
 }
 
 /**
@@ -113,7 +114,7 @@ interface DiskMeasurement {
 export class FreeSpace {
   /** The watermark that the operator has set; undefined: it is derived from the disk. */
   readonly #configuredWatermark: number | undefined;
-  #disk: DiskMeasurement = {
+  #disk: StorageSpace = {
     freeBytes: Infinity,
     totalBytes: 0,
     freeFiles: Infinity,
@@ -129,7 +130,7 @@ export class FreeSpace {
     this.#configuredWatermark = diskFreeBytesMin;
   }
 
-  measured(disk: DiskMeasurement): void {
+  measured(disk: StorageSpace): void {
     this.#disk = disk;
     if (!this.#isBelowDeleteFloor) this.#overdraftBytes = 0;
     if (this.mayResumeWrites) {

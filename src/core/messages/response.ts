@@ -1,4 +1,5 @@
 import {
+  ok,
   APPLIED,
   UNKNOWN_REASONS,
   REFUSALS,
@@ -363,10 +364,6 @@ export function decodeRecordOrDigest(
   if (reader.peek() !== DIGEST_INSTEAD) return decodeReadResponse(reader, key);
   reader.skip(1);
   return decodeDigestResponse(reader);
-}
-
-function ok<const T>(value: T): ReplicaResponse<T> {
-  return { kind: "ok", value };
 }
 
 /** Decodes the rest after a status that the caller has read and does not handle. @throws DecodeError */

@@ -1,7 +1,7 @@
 import process from "node:process";
 import { addressText, type Address } from "../../core/address.ts";
 import type { ProcessView } from "../../ports/node-view.ts";
-import type { StorageSpace } from "../../ports/storage.ts";
+import type { StorageSpace } from "../../core/limits/free-space.ts";
 
 /**
  * The facts about this process and its disk in a node's status report.

@@ -10,10 +10,10 @@ import {
   type Storage,
   type StorageErrorKind,
   type StoragePage,
-  type StorageSpace,
   type StorageWrite,
 } from "../../ports/storage.ts";
 import { DiskImage } from "./disk-image.ts";
+import type { StorageSpace } from "../../core/limits/free-space.ts";
 
 /**
  * The points at which a call can be delayed: before a `getMany` reads and before it returns, before a batch is written

@@ -16,10 +16,10 @@ const METRIC_NAMES = Object.keys(METRICS) as readonly MetricName[];
 export class RecordingTelemetry implements Telemetry {
   readonly lines: LogLine[] = [];
   readonly log: Logger = {
-    error: (fields, message) => this.#note({ level: "error", fields, message }),
-    warn: (fields, message) => this.#note({ level: "warn", fields, message }),
-    info: (fields, message) => this.#note({ level: "info", fields, message }),
-    debug: (fields, message) => this.#note({ level: "debug", fields, message }),
+    error: (fields, message) => this.lines.push({ level: "error", fields, message }),
+    warn: (fields, message) => this.lines.push({ level: "warn", fields, message }),
+    info: (fields, message) => this.lines.push({ level: "info", fields, message }),
+    debug: (fields, message) => this.lines.push({ level: "debug", fields, message }),
   };
   readonly metrics: Metrics;
   readonly #series = new Map<MetricName, Map<string, Series>>();
@@ -56,10 +56,6 @@ export class RecordingTelemetry implements Telemetry {
 
   #find(metric: MetricName, labels: readonly string[]): Series | undefined {
     return this.#series.get(metric)?.get(nameOf(metric, labels));
-  }
-
-  #note(line: LogLine): void {
-    this.lines.push(line);
   }
 }
 

@@ -5,7 +5,7 @@ import { CliError, EXIT } from "../../exit-code.ts";
 import { LINE_BYTES_MAX, linesOf } from "../lines.ts";
 import { textOfAny } from "./encoding.ts";
 import type { Entry } from "./entry.ts";
-import type { Fields } from "../row.ts";
+import { malformed, type Fields } from "../row.ts";
 import { jsonObjectsOf } from "./json-values.ts";
 import type { Reading } from "./reading.ts";
 
@@ -82,8 +82,4 @@ function parse(text: string, what: string, { pick }: Pick<Reading, "pick">): Fie
   const fields = fieldsOf(row);
   if (fields === undefined) throw malformed(`${what} is not a JSON object`);
   return pick === undefined ? fields : pick(fields, text.trim());
-}
-
-function malformed(detail: string): CliError {
-  return new CliError(EXIT.usage, detail);
 }

@@ -11,7 +11,6 @@ import {
   type ScanRange,
   type Storage,
   type StoragePage,
-  type StorageSpace,
   type StorageWrite,
 } from "../../../ports/storage.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
@@ -31,6 +30,7 @@ import { storageError } from "./level-errors.ts";
 import type { StorageLimits } from "./level-options.ts";
 import type { LevelStats } from "./level-stats.ts";
 import { LevelStorage } from "./level-storage.ts";
+import type { StorageSpace } from "../../../core/limits/free-space.ts";
 
 /** The minimum delay from a write to the check of whether the database needs larger tables. */
 export const GROWTH_CHECK_MS = 60_000;

@@ -2,7 +2,7 @@ import type { StatsFs } from "node:fs";
 import { readdir, statfs } from "node:fs/promises";
 import { Level } from "level";
 import { KvError } from "../../../core/errors.ts";
-import { FreeSpace } from "../../../core/limits/free-space.ts";
+import { FreeSpace, type StorageSpace } from "../../../core/limits/free-space.ts";
 import { sleep, type Clock } from "../../../ports/clock.ts";
 import {
   sizeOfBatch,
@@ -14,7 +14,6 @@ import {
   type ScanRange,
   type Storage,
   type StoragePage,
-  type StorageSpace,
   type StorageWrite,
 } from "../../../ports/storage.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";

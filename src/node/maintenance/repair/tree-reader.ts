@@ -13,7 +13,7 @@ import type {
 } from "../../../core/messages/tree.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
 import { recordKeysOf } from "../../../core/record-key.ts";
-import type { Failure, ReplicaResponse } from "../../../core/response.ts";
+import { ok, type Failure, type ReplicaResponse } from "../../../core/response.ts";
 import { isCollectable } from "../../../core/version/gc-eligibility.ts";
 import type { ScanRange } from "../../../ports/storage.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
@@ -228,8 +228,4 @@ export class TreeReader {
 /** The rest of the range after the previous page. `after` comes from the peer, and must not widen the range. */
 function resumed(range: ScanRange, after: Uint8Array | undefined): ScanRange {
   return after !== undefined && compareBytes(after, range.after) > 0 ? { ...range, after } : range;
-}
-
-function ok(value: TreeResponse): Response {
-  return { kind: "ok", value };
 }

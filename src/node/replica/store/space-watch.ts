@@ -3,9 +3,10 @@ import {
   type ScarceResource,
   type DiskShortfall,
   type WriteClass,
+  type StorageSpace,
 } from "../../../core/limits/free-space.ts";
 import type { BaseModules } from "../../../ports/base-modules.ts";
-import { storageErrorKind, type Storage, type StorageSpace } from "../../../ports/storage.ts";
+import { storageErrorKind, type Storage } from "../../../ports/storage.ts";
 import { Worker } from "../../background/worker.ts";
 
 export interface SpaceWatchOptions {

@@ -1,7 +1,8 @@
 import type { ClusterStatus } from "../../../client/calls/cluster-status.ts";
 import { majority } from "../../../core/buckets/bucket.ts";
 import { LATE_PEER } from "../../../core/membership/failure-detector.ts";
-import type { DevNode, NodeReport } from "./nodes-response.ts";
+import type { NodeReport } from "./nodes-response.ts";
+import type { DevNodeView } from "../../../ports/dev-nodes.ts";
 
 export interface NodeState {
   readonly word: string;
@@ -12,7 +13,7 @@ const READY: NodeState = { word: "Ready", tone: "good" };
 const NOT_READY: NodeState = { word: "Not ready", tone: "warn" };
 
 /** @param dev the state of the node's process in `kv dev` */
-export function nodeStateOf({ state, status }: NodeReport, dev?: DevNode): NodeState {
+export function nodeStateOf({ state, status }: NodeReport, dev?: DevNodeView): NodeState {
   if (dev?.state === "paused") return { word: "Paused", tone: "bad" };
   if (state === "unreachable") return { word: "Down", tone: "bad" };
   // Nodes of earlier releases report no detailed status.

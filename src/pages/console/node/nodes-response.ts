@@ -1,15 +1,8 @@
 import type { ClusterStatus } from "../../../client/calls/cluster-status.ts";
 import type { User } from "../../../core/access/users.ts";
 import type { ProcessView } from "../../../ports/node-view.ts";
-
-/** A node's requests in one interval. */
-export interface TrafficSample {
-  /** A latency histogram: one count for each upper bound, and one overflow count. */
-  readonly reads: readonly number[];
-  readonly writes: readonly number[];
-  /** The number of requests that failed with a server error. Client errors do not count. */
-  readonly failed: number;
-}
+import type { RequestTally } from "../../../ports/debug.ts";
+import type { DevNodeView } from "../../../ports/dev-nodes.ts";
 
 export interface Traffic {
   readonly intervalMs: number;
@@ -18,7 +11,7 @@ export interface Traffic {
   /** The upper bounds of the histograms. */
   readonly boundsMs: readonly number[];
   /** The oldest first. */
-  readonly samples: readonly TrafficSample[];
+  readonly samples: readonly RequestTally[];
 }
 
 /** One node in the response of `GET /v1/nodes`. */
@@ -37,13 +30,6 @@ export function unreachableReport(node: string): NodeReport {
   return { node, state: "unreachable", reason: null, status: null, traffic: null };
 }
 
-/** A node whose process `kv dev` has started and can control. */
-export interface DevNode {
-  readonly node: string;
-  readonly url: string;
-  readonly state: "running" | "paused" | "ended";
-}
-
 export interface Nodes {
   /** The node that served the request. */
   readonly node: string;
@@ -51,7 +37,7 @@ export interface Nodes {
   readonly user?: Pick<User, "name" | "role" | "requestsPerSecond">;
   readonly nodes: readonly NodeReport[];
   /** Null unless `kv dev` runs these nodes. */
-  readonly dev: readonly DevNode[] | null;
+  readonly dev: readonly DevNodeView[] | null;
 }
 
 /**

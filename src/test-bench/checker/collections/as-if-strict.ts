@@ -1,4 +1,4 @@
-import type { CollectionOperation } from "../collection-operation.ts";
+import type { CollectionOperation, CollectionSizes } from "../collection-operation.ts";
 import type { History, Operation } from "../history.ts";
 
 /**
@@ -24,13 +24,7 @@ function strictCollection(operation: CollectionOperation): CollectionOperation {
   return sizes === undefined ? operation : { ...operation, sizes: strictSizes(sizes) };
 }
 
-interface Sizes {
-  readonly n: number;
-  readonly r: number;
-  readonly w: number;
-}
-
-function strictSizes({ n, r, w }: Sizes): Sizes {
+function strictSizes({ n, r, w }: CollectionSizes): CollectionSizes {
   const majority = Math.floor(n / 2) + 1;
   return { n, r: Math.max(r, majority), w: Math.max(w, majority) };
 }

@@ -12,10 +12,10 @@ import {
   type ScanRange,
   type Storage,
   type StoragePage,
-  type StorageSpace,
   type StorageWrite,
 } from "../../../../ports/storage.ts";
 import { recordBytesAt, ValueReader } from "./value-reader.ts";
+import type { StorageSpace } from "../../../../core/limits/free-space.ts";
 
 /**
  * Records of at least this size are stored separately. At this size, separation has no measurable cost for reads and

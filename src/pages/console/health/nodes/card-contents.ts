@@ -1,10 +1,6 @@
 // What the node cards show, and in how many columns. `node-cards.tsx` renders them.
-import {
-  unreachableReport,
-  type DevNode,
-  type NodeReport,
-  type Nodes,
-} from "../../node/nodes-response.ts";
+import { unreachableReport, type NodeReport, type Nodes } from "../../node/nodes-response.ts";
+import type { DevNodeView } from "../../../../ports/dev-nodes.ts";
 
 /** The column counts for a wide screen. The first one that leaves the fewest gaps in the last row wins. */
 const CHOICES = [5, 4, 3] as const;
@@ -19,7 +15,7 @@ interface Facts {
 export interface NodeWithProcess {
   readonly report: NodeReport;
   /** undefined if `kv dev` does not run the node. */
-  readonly dev: DevNode | undefined;
+  readonly dev: DevNodeView | undefined;
 }
 
 /**
@@ -41,7 +37,7 @@ export function withProcesses({
 }
 
 /** A coordinator-only node gets a new id on each start: its `kv dev` name plus a suffix. */
-function isOf(id: string, { node }: DevNode): boolean {
+function isOf(id: string, { node }: DevNodeView): boolean {
   return id === node || id.startsWith(`${node}-`);
 }
 

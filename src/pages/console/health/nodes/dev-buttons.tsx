@@ -1,9 +1,9 @@
 import { signal } from "@preact/signals";
 import { useState } from "preact/hooks";
 import { sendRequest, NoResponse } from "../../../parts/request.ts";
-import type { DevNode } from "../../node/nodes-response.ts";
 import { refreshNodes } from "../../node/nodes.ts";
 import { isStale } from "../verdict/current.ts";
+import type { DevNodeView } from "../../../../ports/dev-nodes.ts";
 
 type Action = "kill" | "pause" | "resume" | "start";
 
@@ -11,7 +11,7 @@ type Action = "kill" | "pause" | "resume" | "start";
 export const devError = signal<unknown>(undefined);
 
 /** The controls for a node of `kv dev`. The buttons keep their positions, so that the keyboard focus is not lost. */
-export function DevButtons({ dev: { node, state } }: { dev: DevNode }) {
+export function DevButtons({ dev: { node, state } }: { dev: DevNodeView }) {
   const [isBusy, setBusy] = useState(false);
   const act = async (action: Action): Promise<void> => {
     setBusy(true);

@@ -1,13 +1,14 @@
 import { nodeStateOf } from "../../node/node-state.ts";
-import type { DevNode, NodeReport, Traffic } from "../../node/nodes-response.ts";
+import type { NodeReport, Traffic } from "../../node/nodes-response.ts";
 import { rateText } from "../../../../health/traffic/figures.ts";
 import { total } from "../../../../health/traffic/histogram.ts";
 import { isOperator } from "../../node/user.ts";
 import { DevButtons } from "./dev-buttons.tsx";
+import type { DevNodeView } from "../../../../ports/dev-nodes.ts";
 
 interface NodeCardProps {
   readonly report: NodeReport;
-  readonly dev: DevNode | undefined;
+  readonly dev: DevNodeView | undefined;
   /** Whether this node serves the page. */
   readonly isServing: boolean;
   /** Further details, such as the zone; undefined if no node has any. */

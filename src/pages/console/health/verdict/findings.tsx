@@ -3,9 +3,9 @@ import type { Problem } from "../../../../health/report.ts";
 import { Card } from "../../../parts/card.tsx";
 import { Prose } from "../../../parts/prose.tsx";
 import { linkTo } from "../../navigation/place.ts";
-import type { DevNode } from "../../node/nodes-response.ts";
 import { nodes } from "../../node/nodes.ts";
 import { health } from "./current.ts";
+import type { DevNodeView } from "../../../../ports/dev-nodes.ts";
 
 /** The problems, each with its advice, followed by informational notes. */
 export function Findings() {
@@ -60,7 +60,7 @@ function Finding({ problem }: { problem: Problem }) {
 }
 
 /** Replaces the diagnosis for a node that the user has stopped or paused in `kv dev`. */
-function Stopped({ dev: { node, state } }: { dev: DevNode }) {
+function Stopped({ dev: { node, state } }: { dev: DevNodeView }) {
   return (
     <li>
       <h3>

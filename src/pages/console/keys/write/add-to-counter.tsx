@@ -1,20 +1,9 @@
 import { useMemo, useState } from "preact/hooks";
-import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import type { Found } from "../../../../client/responses/reading.ts";
 import { Dialog } from "../../../parts/dialog.tsx";
-import type { ByteText } from "../names/byte-text.ts";
-import { KeyUpdate } from "./key-update.ts";
+import { KeyUpdate, type UpdateDialogProps } from "./key-update.ts";
 import { sendFromDialog } from "./start-write.ts";
 
-interface AddToCounterProps {
-  readonly bucket: Bucket;
-  readonly keyName: ByteText;
-  readonly seen: Found;
-  readonly onDone: () => void;
-  readonly onClose: () => void;
-}
-
-export function AddToCounter({ bucket, keyName, seen, onDone, onClose }: AddToCounterProps) {
+export function AddToCounter({ bucket, keyName, seen, onDone, onClose }: UpdateDialogProps) {
   const [text, setText] = useState("1");
   const amount = text === "" ? Number.NaN : Number(text);
   const { name } = bucket;

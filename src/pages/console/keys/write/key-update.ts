@@ -2,6 +2,16 @@ import { sendRequest } from "../../../parts/request.ts";
 import { base64urlOf, type ByteText } from "../names/byte-text.ts";
 import { REQUEST_TIMEOUT_MS } from "../timeout.ts";
 import { kindOf, newWriteId } from "./start-write.ts";
+import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
+import type { Found } from "../../../../client/responses/reading.ts";
+
+export interface UpdateDialogProps {
+  readonly bucket: Bucket;
+  readonly keyName: ByteText;
+  readonly seen: Found;
+  readonly onDone: () => void;
+  readonly onClose: () => void;
+}
 
 interface UpdatePlan {
   readonly bucket: string;

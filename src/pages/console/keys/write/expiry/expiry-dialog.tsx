@@ -1,24 +1,13 @@
 import { useMemo, useState } from "preact/hooks";
-import type { Bucket } from "../../../../../client/calls/bucket-calls.ts";
-import type { Found } from "../../../../../client/responses/reading.ts";
 import { Dialog } from "../../../../parts/dialog.tsx";
 import { Refusal } from "../../../../parts/request.ts";
-import type { ByteText } from "../../names/byte-text.ts";
 import { ExpiryFields } from "./expiry-fields.tsx";
 import { ttlSecondsOf, type Expiry } from "./expiry.ts";
-import { KeyUpdate } from "../key-update.ts";
+import { KeyUpdate, type UpdateDialogProps } from "../key-update.ts";
 import { sendFromDialog, startWrite } from "../start-write.ts";
 
-interface ExpiryDialogProps {
-  readonly bucket: Bucket;
-  readonly keyName: ByteText;
-  readonly seen: Found;
-  readonly onDone: () => void;
-  readonly onClose: () => void;
-}
-
 /** Changes the expiry of a value by a touch in a `strong` bucket, and otherwise by rewriting it. */
-export function ExpiryDialog({ bucket, keyName, seen, onDone, onClose }: ExpiryDialogProps) {
+export function ExpiryDialog({ bucket, keyName, seen, onDone, onClose }: UpdateDialogProps) {
   const [expiry, setExpiry] = useState<Expiry>({ kind: "after", count: 1, unit: "hours" });
   const { name, mode, ttlSeconds: bucketTtl } = bucket;
   const isTouch = mode === "strong";
