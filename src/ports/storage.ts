@@ -1,3 +1,5 @@
+import type { StorageSpace } from "../core/limits/free-space.ts";
+
 // The interface to a node's disk: `Storage`, an ordered key-value map. LevelDB implements it in production (`node/io/level`),
 // and memory with injected faults in the simulator.
 
@@ -12,7 +14,6 @@ export interface StorageWrite {
   readonly replacedBytes?: number | undefined;
 }
 
-/** Size of all keys and values together. */
 export function sizeOfBatch(writes: readonly StorageWrite[]): number {
   return writes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
 }
@@ -27,19 +28,6 @@ export interface CompactRequest {
   readonly afterFlush: () => Promise<void>;
   /** Checked between the steps. */
   readonly isCancelled: () => boolean;
-}
-
-/** The space on the disk that holds the storage, including what other programs use. */
-export interface StorageSpace {
-  readonly freeBytes: number;
-  /** The total and free numbers of inodes; both Infinity if the file system does not count them. */
-  readonly totalFiles: number;
-  readonly freeFiles: number;
-  readonly totalBytes: number;
-  /** The free space that the storage needs for its compactions, with a margin. */
-  readonly headroomBytes?: number;
-  /** The free space without which the storage cannot reclaim deleted data. */
-  readonly compactionBytes?: number;
 }
 
 /**

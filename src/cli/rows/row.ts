@@ -8,7 +8,6 @@ import { CliError, EXIT } from "../exit-code.ts";
 /** The fields of one row by name, as a reader of JSON or CSV has found them. */
 export type Fields = ReadonlyMap<string, unknown>;
 
-/** A key as a row names it. */
 export interface KeyRow {
   /** undefined: the bucket of the command line. */
   readonly bucket: string | undefined;
@@ -171,6 +170,6 @@ function instantOf(fields: Fields, name: string): string | undefined {
   throw malformed(`'${name}' is not a time such as 2026-01-31T12:00:00Z`);
 }
 
-function malformed(detail: string): CliError {
+export function malformed(detail: string): CliError {
   return new CliError(EXIT.usage, detail);
 }

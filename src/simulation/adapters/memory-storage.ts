@@ -10,10 +10,10 @@ import {
   type Storage,
   type StorageErrorKind,
   type StoragePage,
-  type StorageSpace,
   type StorageWrite,
 } from "../../ports/storage.ts";
 import { DiskImage } from "./disk-image.ts";
+import type { StorageSpace } from "../../core/limits/free-space.ts";
 
 /**
  * The points at which a call can be delayed: before a `getMany` reads and before it returns, before a batch is written
@@ -55,7 +55,6 @@ export class MemoryDisk {
   onRemoved: (key: Uint8Array, value: Uint8Array) => void = () => {};
   /** Called with each entry that is written, when it becomes visible. */
   onStored: (key: Uint8Array, value: Uint8Array) => void = () => {};
-  /** If true, `space` fails. */
   failSpace = false;
   readonly #image = new DiskImage();
   readonly #faults = new Map<"getMany" | "batch", Fault>();

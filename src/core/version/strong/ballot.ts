@@ -1,6 +1,5 @@
-import { hex, latin1 } from "../../encoding/bytes.ts";
 import { ACTOR_BYTES } from "../../causal/vector-clock.ts";
-import { ByteReader, ByteWriter } from "../../encoding/codec.ts";
+import { ByteWriter, type ByteReader } from "../../encoding/codec.ts";
 import type { HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";
 import type { Dot } from "../dot.ts";
@@ -28,19 +27,12 @@ export function ballotOf({ timestamp, actor }: Dot): Ballot {
   return ballotAt(SCRATCH.source, 0);
 }
 
-export function dotOfBallot(ballot: Ballot): Dot {
-  const bytes = latin1(ballot);
-  const timestamp = new ByteReader(bytes).u64() as HlcTimestamp;
-  return { timestamp, actor: hex(bytes.subarray(8)) as ActorId };
-}
-
 export function timestampOfBallot(ballot: Ballot): HlcTimestamp {
   let timestamp = 0;
   for (let at = 0; at < TIMESTAMP_BYTES; at++) timestamp = timestamp * 256 + ballot.charCodeAt(at);
   return timestamp as HlcTimestamp;
 }
 
-/** The highest ballot with this timestamp. */
 export function lastBallotAt(timestamp: HlcTimestamp): Ballot {
   return ballotOf({ timestamp, actor: LAST_ACTOR });
 }

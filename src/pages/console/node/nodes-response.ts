@@ -1,15 +1,8 @@
 import type { ClusterStatus } from "../../../client/calls/cluster-status.ts";
 import type { User } from "../../../core/access/users.ts";
 import type { ProcessView } from "../../../ports/node-view.ts";
-
-/** A node's requests in one interval. */
-export interface TrafficSample {
-  /** A latency histogram: one count for each upper bound, and one overflow count. */
-  readonly reads: readonly number[];
-  readonly writes: readonly number[];
-  /** The number of requests that failed with a server error. Client errors do not count. */
-  readonly failed: number;
-}
+import type { RequestTally } from "../../../ports/debug.ts";
+import type { DevNodeView } from "../../../ports/dev-nodes.ts";
 
 export interface Traffic {
   readonly intervalMs: number;
@@ -18,7 +11,7 @@ export interface Traffic {
   /** The upper bounds of the histograms. */
   readonly boundsMs: readonly number[];
   /** The oldest first. */
-  readonly samples: readonly TrafficSample[];
+  readonly samples: readonly RequestTally[];
 }
 
 /** One node in the response of `GET /v1/nodes`. */
@@ -33,16 +26,8 @@ export interface NodeReport {
   readonly process?: ProcessView;
 }
 
-/** A placeholder report for a node that the response does not list. */
 export function unreachableReport(node: string): NodeReport {
   return { node, state: "unreachable", reason: null, status: null, traffic: null };
-}
-
-/** A node whose process `kv dev` has started and can control. */
-export interface DevNode {
-  readonly node: string;
-  readonly url: string;
-  readonly state: "running" | "paused" | "ended";
 }
 
 export interface Nodes {
@@ -52,7 +37,7 @@ export interface Nodes {
   readonly user?: Pick<User, "name" | "role" | "requestsPerSecond">;
   readonly nodes: readonly NodeReport[];
   /** Null unless `kv dev` runs these nodes. */
-  readonly dev: readonly DevNode[] | null;
+  readonly dev: readonly DevNodeView[] | null;
 }
 
 /**
