@@ -72,7 +72,7 @@ async function runParts(
   };
   console.log(`${name}: ${records.count} records in ${directory}`);
   const loaded = await loadOnce(directory, async () => {
-    if (options.preload) return preload(directory, records);
+    if (options.preload) return preload(directory, records, main);
     await using system = await open(directory);
     const figures = await load(system, records, options);
     const diskBytes = (await bytesIn(directory)) / system.pids.length;
@@ -96,10 +96,10 @@ async function runParts(
   }
 }
 
-async function preload(directory: string, records: KeySet): Promise<Figures> {
+async function preload(directory: string, records: KeySet, main: string): Promise<Figures> {
   {
     // The nodes create their data directories, and stop at the end of this block.
-    await using system = await openQuorate(directory, kvMain(undefined));
+    await using system = await openQuorate(directory, main);
     await system.operator.untilHealthy();
   }
   const folders = MEMBERS.map((id) => join(directory, id));

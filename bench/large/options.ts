@@ -58,8 +58,8 @@ export function parseOptions(args: readonly string[]): LargeOptions {
     const needed = SYSTEMS.filter((system) => appliesTo(part, system));
     throw new Error(`--part ${part} needs ${needed.join(" or ")} in --only`);
   }
-  if (values.preload && systems.some((system) => system !== "current"))
-    throw new Error("--preload needs --only current");
+  if (values.preload && systems.some((system) => system !== "current" && system !== "before"))
+    throw new Error("--preload needs --only current, before or both");
   return {
     megabytes,
     etcdMegabytes: Math.min(megabytes, atLeastOne("etcd-megabytes", values["etcd-megabytes"])),
