@@ -1,5 +1,6 @@
-import type { ByteReader } from "../../../src/core/encoding/codec.ts";
+import { ByteReader } from "../../../src/core/encoding/codec.ts";
 import { hex } from "../../../src/core/encoding/bytes.ts";
+import { decodeEnveloped } from "../../../src/core/messages/envelope.ts";
 import { decodeRequest, type PeerRequest } from "../../../src/core/messages/request.ts";
 import {
   decodeDigestResponse,
@@ -31,17 +32,19 @@ interface Group {
 /** Counts the states of groups (keys of a batch that share their rounds) from the responses of the replicas. */
 export class GroupStates {
   readonly #sometimes: Sometimes;
-  /** The first bytes of other kinds of requests, which are not worth decoding again. */
-  readonly #ignored = new Set<number | undefined>();
+  /** The tags of other kinds of requests, which are not worth decoding again. */
+  readonly #ignored = new Set<number>();
 
   constructor(sometimes: Sometimes) {
     this.#sometimes = sometimes;
   }
 
   note({ leg, payload, request, to }: Message, machines: readonly Sender[]): void {
-    if (leg !== "response" || this.#ignored.has(request[0])) return;
+    if (leg !== "response") return;
+    const tag = decodeEnveloped(new ByteReader(request), (_, found) => found).request;
+    if (this.#ignored.has(tag)) return;
     const group = groupOf(decodeRequest(request).request);
-    if (group === undefined) return void this.#ignored.add(request[0]);
+    if (group === undefined) return void this.#ignored.add(tag);
     const { phase, keys, decode } = group;
     if (keys.length < 2) return;
     const response = decodeGroupResponse(payload, keys, decode);
