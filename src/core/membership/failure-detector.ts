@@ -35,7 +35,7 @@ const DEVIATION_SHARE_MIN = 0.25;
 /** How long a peer stays `late`. It may respond to heartbeats but not to reads, so one response does not clear it. */
 export const LATE_MS = 5_000;
 
-/** This many own stalls, each soon after the other, show a shortage of CPU time. Peers carry the same load. */
+/** A node that stalls this often is short of CPU time, and so probably are its peers. */
 const STARVED = { stallsMin: 3, gapMsMax: 2_000 };
 
 interface Request {

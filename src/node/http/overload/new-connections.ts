@@ -31,7 +31,7 @@ export class NewConnections {
   #countedFrom: Instant = -Infinity;
   #handshakeBudget = 0;
   #hasAccepted = false;
-  /** Every turn since has accepted a connection. */
+  /** Since when every turn has accepted a connection. */
   #pendingSince: Instant | undefined;
   /** Since the last update, and in the interval before. */
   #accepts = 0;

@@ -43,7 +43,7 @@ interface Reading {
   readonly delayMs: number;
 }
 
-/** `stale` requests are refused because their callers had left before they were read. No longer queue would help them. */
+/** `stale` requests are refused because their callers had left before they were read. A longer queue would not help. */
 type RequestEvent = "finished" | "abandoned" | "refused" | "stale";
 
 /**
