@@ -492,7 +492,7 @@ function generateBusy(
   const isLww = played.siblings === undefined && strong === undefined;
   const withTokens =
     isLww && hasTokens && played.workload === "sessions" ? withSessionTokens(played) : played;
-  const forgets = rng.fork("forgetting").fraction() < tombstoneGcShare(wanted.workload);
+  const forgets = rng.fork("forgetting").fraction() < tombstoneGcShare(wanted.workload, played);
   if (!forgets || played.workload === "set") return withTokens;
   if (isLww) return withTombstoneGc(withTokens);
   if (played.workload !== "register") return withTokens;
@@ -509,8 +509,10 @@ function coordinatorsShare(workload: WantedWorkload | undefined): number {
   return workload === "followers" ? 0.55 : COORDINATORS_SHARE;
 }
 
-function tombstoneGcShare(workload: WantedWorkload | undefined): number {
+function tombstoneGcShare(workload: WantedWorkload | undefined, scenario: Scenario): number {
   if (workload === "forgetting") return 1;
+  // Only these runs have an expired sibling that the scrub must remove from a live record.
+  if (workload === undefined && scenario.siblings !== undefined) return 3 * TOMBSTONE_GC_SHARE;
   return workload === "followers" || workload === "coordinators" ? 1 / 2 : TOMBSTONE_GC_SHARE;
 }
 
