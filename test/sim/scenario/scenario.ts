@@ -123,6 +123,8 @@ export interface Scenario {
   /** With long intervals most events come from the clients. */
   readonly heartbeatEveryMs: number;
   readonly buggify: boolean;
+  /** With `buggify`, the share of the writes that reach only one replica. By default it is that of every rare path. */
+  readonly partialWriteShare?: number | undefined;
   /** Faults affect one node at a time, and all other nodes must keep serving their clients. */
   readonly loneFaults?: boolean | undefined;
   /** The machines switch between two releases. If undefined, all run the current one. */
@@ -292,8 +294,18 @@ export function generateScenario(
     rng.fork("derived ids"),
     wanted,
   );
-  const isDrawn = wanted.workload === undefined && rng.fork("unmounts").fraction() < UNMOUNTS_SHARE;
-  return isDrawn && canUnmount(scenario) ? withUnmounts(scenario) : scenario;
+  if (wanted.workload !== undefined) return scenario;
+  const unmounts = rng.fork("unmounts").fraction() < UNMOUNTS_SHARE && canUnmount(scenario);
+  return withPartialWrites(
+    unmounts ? withUnmounts(scenario) : scenario,
+    rng.fork("partial writes"),
+  );
+}
+
+/** Partial writes leave stale replicas for read repair to find. */
+function withPartialWrites(scenario: Scenario, rng: SeededRng): Scenario {
+  if (!scenario.buggify || scenario.strong !== undefined) return scenario;
+  return { ...scenario, partialWriteShare: pickOf(rng, [undefined, 0.1, 0.2]) };
 }
 
 /** Not in upgrade runs: until finalisation, the HTTP API derives other ids. */

@@ -275,7 +275,9 @@ export class World {
   /** Whether production code is to take its rare path here. */
   buggify(node: string, point: BuggifyPoint): boolean {
     if (!this.scenario.buggify || !this.#faultsOn) return false;
-    const taken = this.#buggifyRng.fraction() < BUGGIFY_SHARE;
+    const share =
+      point === "write-reaches-one-replica" ? this.scenario.partialWriteShare : undefined;
+    const taken = this.#buggifyRng.fraction() < (share ?? BUGGIFY_SHARE);
     if (taken) {
       this.sometimes.note(`buggify ${point}`);
       this.trace.note(this.time.now(), `buggify ${node} ${point}`);
