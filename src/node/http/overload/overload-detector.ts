@@ -32,6 +32,8 @@ const TRIAL = { afterMs: 15_000, afterMsMax: 240_000, forMs: 5_000, connectionsM
  */
 const WAIT_MS = { min: 100, max: 600, step: 100 };
 const MILD_REFUSED_SHARE = 0.2;
+/** A process whose pauses follow each other for longer than this is not frozen, but short of CPU time. */
+const PAUSES_MS_MAX = 6_000;
 
 /** The state of the process at an update. */
 interface Reading {
@@ -68,6 +70,8 @@ export class OverloadDetector {
   #present = 0;
   /** The most that were present since the backlog began. */
   #record = 0;
+  /** The first and the last reading of the current series of pauses. */
+  #pauses = { from: -Infinity, to: -Infinity };
   #sample = emptySample();
   #readings: readonly Reading[] = [];
 
@@ -104,7 +108,7 @@ export class OverloadDetector {
     this.#readings = [...this.#readings.filter(({ at }) => now - at <= FLOOD.withinMs), reading];
     const isBehind = now - this.#sampledAt >= SAMPLE_MS && this.#endSample(reading);
     const isFlooded = isFlood(this.#readings) && !this.#mayBeBurst(now);
-    if (!reading.isAfterPause && (isBehind || isFlooded || this.#failsTrial(reading))) {
+    if (!this.#isCatchingUp(reading) && (isBehind || isFlooded || this.#failsTrial(reading))) {
       this.#confirmedAt = now;
       this.#provenAt = now;
     } else if (this.#isOverloaded && now - this.#provenAt >= this.#trialAfterMs(now)) {
@@ -112,6 +116,12 @@ export class OverloadDetector {
       this.#confirmedAt = -Infinity;
     }
     this.#isOverloaded = now - this.#confirmedAt < CALM_MS;
+  }
+
+  #isCatchingUp({ at, isAfterPause }: Reading): boolean {
+    const from = at - this.#pauses.to < PAUSES_MS_MAX ? this.#pauses.from : at;
+    this.#pauses = { from, to: isAfterPause ? at : -Infinity };
+    return isAfterPause && at - from < PAUSES_MS_MAX;
   }
 
   #failsTrial({ at, connections }: Reading): boolean {

@@ -193,3 +193,10 @@ test("an idle node keeps no timer", async () => {
   await node.time.advance(3_000);
   expect(await node.time.step()).toBe(false);
 });
+
+test("a process that keeps pausing still notices an overload", async () => {
+  const node = Object.assign(new ModelNode({ perSecond: 200 }), { isAfterPause: true });
+  const calls = await node.run(node.openLoop(600, 14));
+  expect(succeeded(calls, 11, 14).length).toBeGreaterThan(400);
+  expect(slowestMs(succeeded(calls, 11, 14))).toBeLessThan(1_500);
+});
