@@ -84,7 +84,9 @@ export async function handleBatch(exchange: Exchange, modules: RouteModules): Pr
     keys: items.length,
     timeoutMs: timeoutLeft(exchange, timeoutMs),
     start: (leftMs) => operations.batch({ items, timeoutMs: leftMs }),
-    isRetry: items.some((item) => item.kind === "write" && item.attempt > 1),
+    isRetry:
+      hasRetriedWrite(rawItems, attempt) ||
+      items.some((item) => item.kind === "write" && item.attempt > 1),
     onRefused: () => items.forEach((item) => countRefused(labelOf(item), item.bucket, modules)),
   });
   // Only a batch with a write id is safe to resend. Any error of a retried write has the outcome `unknown` (`inDoubt`),

@@ -47,6 +47,8 @@ test.each<[kind: string, op: string, path: string, init: RequestInit]>([
 test.each<[path: string, init: RequestInit]>([
   [KEY, { method: "PUT", body: "v", headers: { "kv-write-id": "write-one", "kv-attempt": "2" } }],
   ["/v1/batch", post({ operations: [{ ...put, writeId: "write-one", attempt: 2 }] })],
+  // The retried operation is rejected before the batch is refused.
+  ["/v1/batch", post({ operations: [put, { ...put, key: "", writeId: "write-one", attempt: 2 }] })],
 ])("the outcome of a refused retry of %s is unknown", async (path, init) => {
   const { send } = await overloadedNode();
   expect(await problemOf(await send(path, init))).toMatchObject({
