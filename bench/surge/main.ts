@@ -126,7 +126,7 @@ async function startQuorate(bucket: string): Promise<Store> {
     const counts = [...pages.join("").matchAll(/^kv_peer_suspicions_total\S* (\d+)/gm)];
     const suspicions = counts.reduce((sum, [, count]) => sum + Number(count), -counted);
     counted += suspicions;
-    return `${suspicions} suspicions, lock ${lock.signal.aborted ? "lost" : "kept"}`;
+    return `${suspicions} suspicions, lock ${lock.signal.aborted ? `lost (${String(lock.signal.reason)})` : "kept"}`;
   };
   const target = quorateTarget(url, { quorum: "quorum", valueBytes: VALUE_BYTES }, bucket);
   return { target: { ...target, otherUrls }, pids: nodes.pids, health };

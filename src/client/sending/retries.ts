@@ -238,9 +238,12 @@ export class Retries {
     { hasUntried, isOutage }: { readonly hasUntried: boolean; readonly isOutage: boolean },
   ): number {
     const { endpoints, limits, modules } = this.#context;
-    // One endpoint's Retry-After does not apply to a different one.
+    // One endpoint's Retry-After does not apply to a different one. Other nodes are probably overloaded too, but a
+    // lease has no time to wait.
+    const isUrgent = this.#call.hasPriority === true && error.code === "overloaded";
     const isLocal =
-      gatewayWaitMs(error) !== undefined || (NODE_LOCAL_ERRORS.has(error.code) && hasUntried);
+      gatewayWaitMs(error) !== undefined ||
+      ((NODE_LOCAL_ERRORS.has(error.code) || isUrgent) && hasUntried);
     const heldMs = Math.min(...endpoints.all.map((endpoint) => this.#heldMs(endpoint)));
     const retryAfterMs = isUserRateLimit(error)
       ? endpoints.rateLimitedMs(this.tried)

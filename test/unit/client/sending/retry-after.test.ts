@@ -212,3 +212,16 @@ test("an observer of an election waits, but asks again after a minute at most", 
   await expect(first).rejects.toThrow("cancelled");
   expect(gapsOf(network)).toEqual([0, 60, 60]);
 });
+
+test("a lease's request leaves an overloaded node for another at once, but a put waits", async () => {
+  const network = await VirtualEndpoints.open(() =>
+    network.requests.length % 2 === 1
+      ? problem("overloaded", { retryAfterMs: 1_000 })
+      : { ...WRITTEN, headers: { ...WRITTEN.headers, etag: '"a-1"' } },
+  );
+  const client = network.client([1, 2]);
+  await network.run(client.put("k", "v"));
+  const lock = await network.run(client.lock("job"));
+  await network.run(lock.release());
+  expect([gapsOf(network).at(0), gapsOf(network).at(-1)]).toEqual([1, 0]);
+});
