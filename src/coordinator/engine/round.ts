@@ -16,7 +16,7 @@ export type RoundEnd = "met" | "unreachable" | "deadline";
 /** Collects the responses of a round and decides when it is over. The implementations, in `core/quorum`, do no I/O. */
 export interface Quorum<T> {
   /** Called before `add`. It may turn a response into a refusal, so that another replica is contacted. */
-  classify?(response: ReplicaResponse<T>, now: Instant): ReplicaResponse<T>;
+  classify?(response: ReplicaResponse<T>, now: Instant, node: NodeId): ReplicaResponse<T>;
   /** Also gets the responses that arrive after the round has ended. */
   add(node: NodeId, response: ReplicaResponse<T>): void;
   verdict(): Verdict;
@@ -169,7 +169,7 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
   receive(node: NodeId, response: ReplicaResponse<T>, now: Instant, shared?: SentRequest): void {
     const request = shared && this.requests.includes(shared) ? shared : this.#requestTo(node);
     if (request !== shared && hasResponded(request)) return;
-    const judged = this.quorum.classify?.(response, now) ?? response;
+    const judged = this.quorum.classify?.(response, now, node) ?? response;
     if (request !== shared) noteResponse(request, judged, now);
     else if (judged.kind !== "ok" && request.failure === undefined)
       noteResponse(this.detach(request), judged, now);

@@ -22,10 +22,11 @@ export interface RegisterPlan {
 export function registerRound(
   plan: RegisterPlan,
   smallOnly?: boolean,
+  earlier?: RegisterQuorum,
 ): Round<RecordKey, Found, RegisterQuorum> {
   const { key, deadline, preferenceList: replicas } = plan;
   const first = acceptorsNeeded(plan);
-  const quorum = new RegisterQuorum({ replicas, needed: first });
+  const quorum = new RegisterQuorum({ replicas, needed: first }, earlier);
   const phase = readPhase(smallOnly);
   return new Round({ phase, item: key, sharedKey: key, replicas, first, quorum, deadline });
 }

@@ -19,12 +19,6 @@ import { hidesExpiredLease, isWritable } from "../../core/mirror/mirror.ts";
 import { locksKey, mayHideWrite } from "../../core/version/strong/intent.ts";
 import { releaseIfEnded } from "../intents/resolve.ts";
 
-/**
- * Query twice before proposing. A write in flight has usually arrived by the second query, whereas a proposal queues
- * behind all pending writes of the key.
- */
-const QUERIES_MAX = 2;
-
 /** Coordinates a read of a `strong` key, which is a Paxos register. */
 export function read(
   operation: ReadOperation,
@@ -61,11 +55,15 @@ class StrongRead {
     this.#session = KeySession.of(request, target, modules);
   }
 
-  query(queriesLeft = QUERIES_MAX): void {
+  /**
+   * Queries twice before proposing. A write in flight has usually arrived by the second query, whereas a proposal queues
+   * behind all pending writes of the key.
+   */
+  query(earlier?: RegisterQuorum): void {
     const plan = this.#plan;
     const modules = this.#modules;
     const { smallOnly, target } = this.#operation;
-    const round = registerRound(plan, smallOnly);
+    const round = registerRound(plan, smallOnly, earlier);
     const onEnd = (): void => {
       const { end, quorum } = round;
       const needed = acceptorsNeeded(plan);
@@ -77,7 +75,7 @@ class StrongRead {
       }
       if (smallOnly === true && quorum.lacksRecord) throw new LargeRecord();
       // Unless the quorum is met, enough replicas responded, but they disagree.
-      if (end !== "met" && queriesLeft > 1) return this.query(queriesLeft - 1);
+      if (end !== "met" && earlier === undefined) return this.query(quorum);
       after(confirmRegister(plan, modules), (found) => this.#resolveIntent(found), this.#caller);
     };
     modules.engine.start(round, onEnd, this.#caller);

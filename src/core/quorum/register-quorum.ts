@@ -9,7 +9,7 @@ import { Tally, type QuorumSize, type Verdict } from "./tally.ts";
 /** Replicas that have accepted the same proposal. */
 interface Group {
   readonly digest: Digest;
-  size: number;
+  readonly nodes: NodeId[];
   /** The group's record, once a replica has sent more than a digest. */
   found: { readonly record: KvRecord | undefined } | undefined;
 }
@@ -22,13 +22,20 @@ interface Group {
  */
 export class RegisterQuorum {
   readonly #tally: Tally;
+  readonly #earlier: RegisterQuorum | undefined;
   readonly #groups: Group[] = [];
   #clock: HlcTimestamp = NO_TIMESTAMP;
+  #responses = 0;
   #digests = 0;
   #hasWaitedLong = false;
 
-  constructor(size: QuorumSize) {
+  /**
+   * @param earlier the previous query of the same read. Its responses count towards a majority too, each replica once:
+   * they were given during this read, so they could as well be slow responses to this query.
+   */
+  constructor(size: QuorumSize, earlier?: RegisterQuorum) {
     this.#tally = new Tally(size);
+    this.#earlier = earlier;
   }
 
   /**
@@ -37,13 +44,16 @@ export class RegisterQuorum {
    */
   classify(
     response: ReplicaResponse<ReadResponse | DigestResponse>,
+    _now: number,
+    node: NodeId,
   ): ReplicaResponse<ReadResponse | DigestResponse> {
     if (response.kind !== "ok") return response;
     const { value } = response;
     if (value.clock > this.#clock) this.#clock = value.clock;
     const digest = "digest" in value ? value.digest : digestOf(value.record);
     const group = this.#groupFor(digest);
-    group.size += 1;
+    if (!group.nodes.includes(node)) group.nodes.push(node);
+    this.#responses += 1;
     if ("digest" in value) this.#digests += 1;
     else group.found ??= value;
     return group === this.#largestGroup ? response : { kind: "refused", reason: "outbid" };
@@ -61,7 +71,7 @@ export class RegisterQuorum {
   verdict(): Verdict {
     const { needed, outstanding } = this.#tally;
     const largest = this.#largestGroup;
-    const agreeing = largest?.size ?? 0;
+    const agreeing = largest?.nodes.length ?? 0;
     // A majority that has sent only digests gives the read no record to return.
     if (agreeing >= needed) return largest?.found === undefined ? "unreachable" : "met";
     const { responded } = this;
@@ -74,7 +84,7 @@ export class RegisterQuorum {
 
   /** The number of replicas that reported their state. */
   get responded(): number {
-    return this.#groups.reduce((sum, { size }) => sum + size, 0);
+    return Math.max(this.#responses, this.#largestGroup?.nodes.length ?? 0);
   }
 
   /** Whether a replica has sent a digest in place of its record. At most `needed` − 1 are asked for one. */
@@ -84,20 +94,22 @@ export class RegisterQuorum {
 
   /** The highest clock reading among the responding replicas. */
   get clock(): HlcTimestamp {
-    return this.#clock;
+    const earlier = this.#earlier?.clock ?? NO_TIMESTAMP;
+    return earlier > this.#clock ? earlier : this.#clock;
   }
 
   /** The latest decided record, and how many replicas reported it. */
   get decided(): { readonly record: KvRecord | undefined; readonly acked: number } {
     const largest = this.#largestGroup;
     assert(largest?.found !== undefined, "a majority agrees");
-    return { record: largest.found.record, acked: largest.size };
+    return { record: largest.found.record, acked: largest.nodes.length };
   }
 
   #groupFor(digest: Digest): Group {
     const known = this.#groups.find((group) => group.digest === digest);
     if (known !== undefined) return known;
-    const group: Group = { digest, size: 0, found: undefined };
+    const before = this.#earlier && this.#earlier.#groups.find((one) => one.digest === digest);
+    const group: Group = { digest, nodes: before?.nodes.slice() ?? [], found: before?.found };
     this.#groups.push(group);
     return group;
   }
@@ -105,7 +117,7 @@ export class RegisterQuorum {
   get #largestGroup(): Group | undefined {
     let largest: Group | undefined;
     for (const group of this.#groups) {
-      if (largest === undefined || group.size > largest.size) largest = group;
+      if (largest === undefined || group.nodes.length > largest.nodes.length) largest = group;
     }
     return largest;
   }

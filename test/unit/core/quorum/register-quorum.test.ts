@@ -52,11 +52,16 @@ const digest = (
 const DOWN = { kind: "unknown", reason: "connection-lost" } as const;
 
 /** The verdict after each response, when a majority of N replicas must agree. */
-function verdicts(responses: readonly ReplicaResponse<ReadResponse | DigestResponse>[], n = 3) {
+function verdicts(
+  responses: readonly ReplicaResponse<ReadResponse | DigestResponse>[],
+  n = 3,
+  earlier?: RegisterQuorum,
+) {
   const replicas = nodeIds(n);
-  const quorum = new RegisterQuorum({ replicas, needed: majority(n) });
+  const quorum = new RegisterQuorum({ replicas, needed: majority(n) }, earlier);
   const after = responses.map((response, at) => {
-    quorum.add(replicas[at] ?? ("" as never), quorum.classify(response));
+    const node = replicas[at] ?? ("" as never);
+    quorum.add(node, quorum.classify(response, 0, node));
     return quorum.verdict();
   });
   return { quorum, after };
@@ -114,5 +119,25 @@ describe("a linearizable read (N=3)", () => {
     const { quorum, after } = verdicts(responses, 5);
     expect(after).toEqual(["pending", "pending", "pending", "pending", "unreachable"]);
     expect(quorum.responded).toBe(3);
+  });
+});
+
+describe("the second query of a read whose replicas all differed", () => {
+  const first = () => verdicts([full(a), digest(b), full(c)]).quorum;
+
+  test.each([b, c])("ends when one replica has what another reported before (%#)", (record) => {
+    const { quorum, after } = verdicts([full(record)], 3, first());
+    expect(after).toEqual(["met"]);
+    expect([quorum.decided, quorum.responded]).toEqual([{ record, acked: 2 }, 2]);
+  });
+
+  test("counts a replica once that reports the same again", () => {
+    const { after } = verdicts([full(a), digest(b), full(c)], 3, first());
+    expect(after).toEqual(["pending", "pending", "unreachable"]);
+  });
+
+  test("keeps the clock readings of the first, by which the value may have expired", () => {
+    const behind = { kind: "ok", value: { record: b, clock: timestampOfMs(4) } } as const;
+    expect(verdicts([behind], 3, first()).quorum.clock).toBe(clock);
   });
 });
