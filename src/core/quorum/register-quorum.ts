@@ -56,7 +56,9 @@ export class RegisterQuorum {
     this.#responses += 1;
     if ("digest" in value) this.#digests += 1;
     else group.found ??= value;
-    return group === this.#largestGroup ? response : { kind: "refused", reason: "outbid" };
+    // The round asks no further replica after `needed` successes, so there must not be more than replicas that agree.
+    const counts = group === this.#largestGroup && this.#tally.succeeded < group.nodes.length;
+    return counts ? response : { kind: "refused", reason: "outbid" };
   }
 
   add(node: NodeId, response: ReplicaResponse<unknown>): void {
@@ -82,14 +84,16 @@ export class RegisterQuorum {
     return mayStillAgree && !this.#hasWaitedLong ? "pending" : "unreachable";
   }
 
-  /** The number of replicas that reported their state. */
+  /** The number of replicas that reported their state to this query, or that agree if those are more. */
   get responded(): number {
     return Math.max(this.#responses, this.#largestGroup?.nodes.length ?? 0);
   }
 
-  /** Whether a replica has sent a digest in place of its record. At most `needed` − 1 are asked for one. */
+  /** Whether a replica has sent a digest in place of its record. A query asks at most `needed` − 1 for one. */
   get lacksRecord(): boolean {
-    return this.#digests >= this.#tally.needed;
+    const largest = this.#largestGroup;
+    const agreeingDigests = largest?.found === undefined ? (largest?.nodes.length ?? 0) : 0;
+    return Math.max(this.#digests, agreeingDigests) >= this.#tally.needed;
   }
 
   /** The highest clock reading among the responding replicas. */

@@ -136,6 +136,16 @@ describe("the second query of a read whose replicas all differed", () => {
     expect(after).toEqual(["pending", "pending", "unreachable"]);
   });
 
+  test("notices a large record, for which replicas send only digests", () => {
+    expect(verdicts([digest(b)], 3, first()).quorum.lacksRecord).toBe(true);
+  });
+
+  test("asks a fourth replica if three have responded, but only two agree", () => {
+    const earlier = verdicts([full(a), digest(b), digest(b), full(c)], 4).quorum;
+    const { quorum } = verdicts([full(a), digest(b)], 4, earlier);
+    expect(quorum.classify(digest(b), 0, nodeIds(4)[2] ?? ("" as never)).kind).toBe("refused");
+  });
+
   test("keeps the clock readings of the first, by which the value may have expired", () => {
     const behind = { kind: "ok", value: { record: b, clock: timestampOfMs(4) } } as const;
     expect(verdicts([behind], 3, first()).quorum.clock).toBe(clock);
