@@ -41,16 +41,22 @@ export class ByteBudget {
    * @returns false if the caller must wait
    */
   enter(bytes: number, tenant?: Tenant): boolean {
+    const isAdmitted = this.#admits(bytes, tenant);
+    if (isAdmitted) this.#taken.add(tenant, bytes);
+    return isAdmitted;
+  }
+
+  #admits(bytes: number, tenant: Tenant): boolean {
+    const nobodyWaits = this.#queues.size === 0;
+    if (nobodyWaits && this.#taken.total + bytes <= this.#bytesMax) return true;
     if (this.#queues.has(tenant)) return false;
     // A tenant that neither holds nor waits is not counted yet.
     const tenants = this.#activeTenants + (this.#taken.heldBy(tenant) === 0 ? 1 : 0);
-    const nobodyWaits = this.#queues.size === 0;
     // The caller may overtake waiting tenants only within its share.
-    const isAdmitted =
+    return (
       (nobodyWaits && this.#fits({ bytes, tenant }, tenants)) ||
-      this.#taken.isWithinShare(tenant, bytes, { max: this.#bytesMax, tenants });
-    if (isAdmitted) this.#taken.add(tenant, bytes);
-    return isAdmitted;
+      this.#taken.isWithinShare(tenant, bytes, { max: this.#bytesMax, tenants })
+    );
   }
 
   /** Queues after `enter` has failed, and calls `onAdmit` once reserved. @returns a function that cancels the wait */

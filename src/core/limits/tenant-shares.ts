@@ -10,7 +10,9 @@ const HEADROOM = 0.25;
  * equal share of it. With a limit of 100 that A has filled, B may still take 25.
  */
 export class TenantShares {
-  readonly #held = new Map<Tenant, number>();
+  readonly #held = new Map<string, number>();
+  /** Apart from the map, because V8 is slow to look up `undefined`, and every request comes here several times. */
+  #heldAnonymously = 0;
   #total = 0;
 
   get total(): number {
@@ -19,21 +21,24 @@ export class TenantShares {
 
   /** The number of tenants that hold something. */
   get tenants(): number {
-    return this.#held.size;
+    return this.#held.size + (this.#heldAnonymously === 0 ? 0 : 1);
   }
 
   entries(): readonly (readonly [Tenant, number])[] {
-    return [...this.#held];
+    return [...this.#held, [undefined, this.#heldAnonymously] as const].filter(
+      ([, held]) => held !== 0,
+    );
   }
 
   heldBy(tenant: Tenant): number {
-    return this.#held.get(tenant) ?? 0;
+    return tenant === undefined ? this.#heldAnonymously : (this.#held.get(tenant) ?? 0);
   }
 
   /** @param amount an integer; negative to release */
   add(tenant: Tenant, amount: number): void {
     const held = this.heldBy(tenant) + amount;
-    if (held === 0) this.#held.delete(tenant);
+    if (tenant === undefined) this.#heldAnonymously = held;
+    else if (held === 0) this.#held.delete(tenant);
     else this.#held.set(tenant, held);
     this.#total += amount;
   }
@@ -41,7 +46,7 @@ export class TenantShares {
   /** Whether the tenant may take this much more, within the limit or from the headroom. */
   admits(tenant: Tenant, amount: number, max: number): boolean {
     if (this.#total + amount <= max) return true;
-    const tenants = this.tenants + (this.#held.has(tenant) ? 0 : 1);
+    const tenants = this.tenants + (this.heldBy(tenant) === 0 ? 1 : 0);
     return this.isWithinShare(tenant, amount, { max, tenants });
   }
 
