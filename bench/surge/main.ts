@@ -1,9 +1,10 @@
 /** `npm run bench -- surge`: successful against offered load, up to ten times the capacity, compared with etcd. */
+import { fork } from "node:child_process";
+import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { KvClient } from "../../src/client/client.ts";
 import { messageOf } from "../../src/core/errors.ts";
 import { VALUE_BYTES } from "../clients/store.ts";
 import { gatewayTarget, provideEtcd } from "../contenders/etcd.ts";
@@ -115,9 +116,9 @@ async function startQuorate(bucket: string): Promise<Store> {
   const [url = "", ...otherUrls] = nodes.urls;
   await addBucket(nodes, "lww");
   await addBucket(nodes, "strong");
-  const holder = new KvClient({ endpoints: nodes.urls });
-  lineup.beforeStop(() => holder.close());
-  const lock = await holder.lock("held", { bucket: "strong" });
+  const holder = fork(new URL("holder.js", import.meta.url), nodes.urls, { execArgv: [] });
+  lineup.beforeStop(async () => void holder.kill());
+  await Promise.race([once(holder, "message"), once(holder, "exit")]);
   let counted = 0;
   const health = async (): Promise<string> => {
     const pages = await Promise.all(
@@ -126,7 +127,7 @@ async function startQuorate(bucket: string): Promise<Store> {
     const counts = [...pages.join("").matchAll(/^kv_peer_suspicions_total\S* (\d+)/gm)];
     const suspicions = counts.reduce((sum, [, count]) => sum + Number(count), -counted);
     counted += suspicions;
-    return `${suspicions} suspicions, lock ${lock.signal.aborted ? `lost (${String(lock.signal.reason)})` : "kept"}`;
+    return `${suspicions} suspicions, lock ${holder.exitCode === null ? "kept" : "lost"}`;
   };
   const target = quorateTarget(url, { quorum: "quorum", valueBytes: VALUE_BYTES }, bucket);
   return { target: { ...target, otherUrls }, pids: nodes.pids, health };
