@@ -148,6 +148,29 @@ describe("a strong read concurrent with writes (N=3)", () => {
     await cluster.run(written);
   });
 
+  test("counts the responses to its first query in its second", async () => {
+    const cluster = await open();
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const key = cluster.keyReplicatedOn(n1, n2, n3);
+    await cluster.run(n1.put(key, "a"));
+    await cluster.time.advance(10);
+    // The first query finds "c" on n1, "b" on n2 and "a" on n3. Before the second, "b" reaches n3.
+    cluster.deliveryPolicy = ({ to }) => [to === n3.id ? 4 : LATENCY_MS];
+    await cluster.run(n1.put(key, "b"));
+    const queried = new Set<string>();
+    cluster.deliveryPolicy = (message) => {
+      if (kindOf(message) === "accept") return [50];
+      if (message.leg !== "request" || message.from !== n3.id) return [LATENCY_MS];
+      // Only n3 itself responds to the second query.
+      if (queried.has(message.to)) return [];
+      queried.add(message.to);
+      return [LATENCY_MS];
+    };
+    const written = n1.put(key, "c");
+    expect(valueOf(await cluster.run(n3.get(key)))).toBe("b");
+    await cluster.run(written);
+  });
+
   test("skips its proposal if the replicas agree by the time it gets the key's lock", async () => {
     const cluster = await open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
