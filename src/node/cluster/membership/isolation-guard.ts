@@ -58,8 +58,8 @@ export class IsolationGuard {
     return this.#isRemoved;
   }
 
-  /** @param wasPaused this process was stalled, so responses may still be unread */
-  evaluate({ wasPaused }: { readonly wasPaused: boolean }): void {
+  /** @param pausedMs how long this process was stalled. That time does not count, because responses may still be unread. */
+  evaluate(pausedMs: number): void {
     const { clock, clusterConfig, monitor, self, telemetry } = this.#modules;
     const isMember = this.#isMember;
     const { access, buckets, layout } = clusterConfig();
@@ -77,7 +77,8 @@ export class IsolationGuard {
       })
     )
       this.#inMinoritySince = undefined;
-    else if (this.#inMinoritySince === undefined || wasPaused) this.#inMinoritySince = now;
+    else if (this.#inMinoritySince === undefined) this.#inMinoritySince = now;
+    else this.#inMinoritySince += pausedMs;
     const wasIsolated = this.#problem !== undefined;
     const isIsolated =
       this.#inMinoritySince !== undefined && now - this.#inMinoritySince >= MINORITY_MS_MIN;

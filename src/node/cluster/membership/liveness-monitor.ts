@@ -26,8 +26,8 @@ export interface MonitoredModules extends PeerTableModules {
 interface LivenessMonitorModules extends PeerTableModules {
   /** While the cluster is idle, peers are checked less often. */
   readonly isIdle: () => boolean;
-  /** Called after each periodic check. `wasPaused`: this node's own process was stalled before it. */
-  readonly onChecked: (check: { readonly wasPaused: boolean }) => void;
+  /** Called after each periodic check, with how long this node's own process was stalled before it. */
+  readonly onChecked: (pausedMs: number) => void;
   readonly transport: Pick<WatchedTransport, "peerState">;
 }
 
@@ -159,7 +159,7 @@ export class LivenessMonitor {
         telemetry.metrics.peerRoundTrip.with(peer).set(roundTripMs / 1_000);
       }
     }
-    onChecked({ wasPaused: pausedMs > 0 });
+    onChecked(pausedMs);
     // Last, because subscribers compare the verdicts on several peers.
     for (const { subscribers, suspectSince } of members.values()) {
       if (suspectSince !== undefined) for (const [, onCheck] of subscribers.entries()) onCheck();

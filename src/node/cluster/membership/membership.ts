@@ -72,7 +72,7 @@ export class Membership {
     const monitor = new LivenessMonitor(options, {
       ...shared,
       isIdle: () => this.isIdle,
-      onChecked: (check) => this.#checkSelf(check),
+      onChecked: (pausedMs) => this.#checkSelf(pausedMs),
       transport,
     });
     const monitored = { ...shared, monitor };
@@ -258,17 +258,14 @@ export class Membership {
     return this.nodeInfoOf(node)?.release;
   }
 
-  /**
-   * After each check of the peers: is this node's clock wrong, or is this node partitioned from the others? `wasPaused`
-   * means that this process was stalled, so the peers' responses may merely be unread.
-   */
-  #checkSelf({ wasPaused }: { readonly wasPaused: boolean }): void {
+  /** After each check of the peers: is this node's clock wrong, or is this node partitioned from the others? */
+  #checkSelf(pausedMs: number): void {
     const { clockOffset } = this.#modules.telemetry.metrics;
     for (const peer of this.#members.keys()) {
       const offsetMs = this.clockGuard.offset(peer)?.offsetMs;
       if (offsetMs !== undefined) clockOffset.with(peer).set(offsetMs / 1_000);
     }
     this.clockGuard.evaluate();
-    this.isolationGuard.evaluate({ wasPaused });
+    this.isolationGuard.evaluate(pausedMs);
   }
 }

@@ -36,6 +36,20 @@ describe("isolation from the majority", () => {
     },
   );
 
+  test("is reported without a break by a busy node, whose timers keep running late", async () => {
+    const cluster = await VirtualCluster.open();
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    cluster.cut([n3], [n1, n2]);
+    for (let second = 1; second <= 10; second++) {
+      await cluster.time.advance(700);
+      n3.clock.pause();
+      await cluster.time.advance(200);
+      n3.clock.resume();
+      await cluster.time.advance(100);
+      if (second >= 4) expect(isolatedNodes(cluster)).toEqual([3]);
+    }
+  });
+
   test("is reported by a node that can dial its peers but cannot be dialled", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
