@@ -25,6 +25,10 @@ export function resyncProblems(
   if (typeof resync !== "object" || resync === null) return [];
   // The readiness finding already covers a node that waits for the rest of a new cluster.
   if (resync.cause === "new" && state === "starting") return [];
+  if (resync.partitions === 0) {
+    const what = `${node} has copied its data, but has not regained its vote on the cluster configuration`;
+    return [{ what, advice: "It recovers automatically while the other members are up." }];
+  }
   const awaits = resync.awaited.map((one) => `${one.node} (${one.what})`).join(", ");
   const why = CAUSES.get(resync.cause) ?? resync.cause;
   const what = `${node} serves no reads in ${resync.partitions} partitions: ${why}`;

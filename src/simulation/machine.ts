@@ -82,7 +82,7 @@ export class Machine {
 
   /** The node has every write that it acknowledged. Also true while it is not running. */
   get isInSync(): boolean {
-    return this.#node?.memberStatus?.resync === undefined;
+    return (this.#node?.memberStatus?.resync?.partitions ?? 0) === 0;
   }
 
   /** The skew of the wall clock. */

@@ -233,7 +233,10 @@ class Run {
     const deadline = performance.now() + WAIT_MS_MAX;
     while (!(await isDone())) {
       if (!this.victim.running && !this.#running.has("n3")) throw new Error("n3 has exited");
-      if (performance.now() > deadline) throw new Error(`timed out waiting for ${what}`);
+      if (performance.now() > deadline)
+        throw new Error(
+          `timed out waiting for ${what}; last refused read: ${this.#workload.lastRefusal}`,
+        );
       await sleep(POLL_MS);
     }
   }

@@ -23,6 +23,7 @@ interface Key {
 
 /** Writes keys, and checks reads against what was acknowledged. */
 export class Workload {
+  lastRefusal = "none";
   readonly #rng: SeededRng;
   readonly #keys: readonly Key[] = BUCKETS.flatMap((bucket) =>
     Array.from({ length: KEYS_PER_BUCKET }, (_, i) => ({
@@ -54,7 +55,9 @@ export class Workload {
   reader(kv: KvClient): () => Promise<boolean> {
     let unanswered = this.#keys;
     const read = async (key: Key): Promise<boolean> => {
-      const result = await kv.get(key.name, { bucket: key.bucket }).catch(() => undefined);
+      const result = await kv.get(key.name, { bucket: key.bucket }).catch((error: unknown) => {
+        this.lastRefusal = `${key.bucket}/${key.name}: ${String(error)}`;
+      });
       if (result === undefined) return false;
       const found = digestOf("value" in result ? result.value : undefined);
       if (found === key.acknowledged || key.unknown.has(found)) return true;

@@ -48,7 +48,7 @@ export interface ClusterStatus {
   readonly stuckIntents?: number;
   /** The repairs that this member runs after changes of W. */
   readonly quorumRepairs?: readonly QuorumRepairStatus[];
-  /** Set while the node is resyncing and its replica serves no reads in some partitions; null if it is in sync. */
+  /** Set while the node is resyncing and serves no reads in some partitions, or has yet to regain its vote; otherwise null. */
   readonly resync: ResyncStatus | null;
   /** Part of the node's database is corrupt, so those partitions cannot be copied from it. Older nodes omit it. */
   readonly damaged?: boolean;

@@ -127,7 +127,7 @@ function withDirectory(
   voters: Voters,
   { id, directory, claims }: IntroduceChange,
 ): Voters {
-  const isJoiningOrLeaving = !layout.isFullMember(id) || !remainsMember(layout, id);
+  const isJoiningOrLeaving = !shouldVote(layout, id);
   if (isJoiningOrLeaving || voters.get(id) === directory) return voters;
   const votesAtOnce = !voters.has(id) || claims === true || voters.size === 1;
   return votesAtOnce ? new Map(voters).set(id, directory) : withoutVote(layout, voters, id);
@@ -176,6 +176,11 @@ export function checkVotesWithout(
 /** Whether the node is still a member after the current rebalance, if any. */
 export function remainsMember({ fullMembers, transfer }: Layout, id: NodeId): boolean {
   return (transfer?.to ?? fullMembers).some((member) => member.id === id);
+}
+
+/** Whether the member is neither joining nor leaving in a rebalance. */
+export function shouldVote(layout: Layout, id: NodeId): boolean {
+  return layout.isFullMember(id) && remainsMember(layout, id);
 }
 
 /**

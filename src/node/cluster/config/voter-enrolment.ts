@@ -2,7 +2,7 @@ import { addressText } from "../../../core/address.ts";
 import { messageOf } from "../../../core/errors.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { Member } from "../../../core/layout/member.ts";
-import { nextToRetire, remainsMember, type VoterChange } from "../../../core/layout/voters.ts";
+import { nextToRetire, shouldVote, type VoterChange } from "../../../core/layout/voters.ts";
 import type { BaseModules } from "../../../ports/base-modules.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Worker } from "../../background/worker.ts";
@@ -64,9 +64,7 @@ export class VoterEnrolment extends Worker {
     // `claims`: an operator has let this directory take over the vote of a lost one, with `--accept-data-loss`.
     const { claims, state } = directory;
     const { directoryId } = state;
-    // This node is neither joining nor leaving in a rebalance.
-    const shouldVote = layout.isFullMember(self) && remainsMember(layout, self);
-    if (shouldVote && voters.get(self) !== directoryId) {
+    if (shouldVote(layout, self) && voters.get(self) !== directoryId) {
       return {
         kind: "introduce",
         id: self,

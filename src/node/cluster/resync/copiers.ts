@@ -93,8 +93,10 @@ export class Copiers {
 
   /** The resync status, including the peers that block the copy. */
   get view(): ResyncView | undefined {
-    const { view } = this.#modules.resync;
-    if (view === undefined) return undefined;
+    const { awaitsVote, view } = this.#modules.resync;
+    // Operators stop the next node when this ends. Without this node's vote, the rest could have no majority.
+    if (view === undefined)
+      return awaitsVote ? { cause: "lost", partitions: 0, awaited: [] } : undefined;
     const blockers = [...this.#resyncCopier.blockers].map(([node, blocker]) => ({
       node,
       what: `a copy of its partitions: ${blocker}`,

@@ -1,6 +1,7 @@
 import { majority } from "../../../core/buckets/bucket.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
+import { isVoter, shouldVote } from "../../../core/layout/voters.ts";
 import type { Heartbeat, RememberedDirectory } from "../../../core/messages/heartbeat.ts";
 import {
   contradicts,
@@ -191,6 +192,14 @@ export class ResyncState {
 
   get cause(): ResyncCause | undefined {
     return this.#state.entry.cause;
+  }
+
+  /** This directory has replaced another, and the voters have not admitted it yet. */
+  get awaitsVote(): boolean {
+    const { id } = this.#options;
+    const config = this.#modules.clusterConfig();
+    if (config.voters === undefined || this.#state.entry.predecessors.length === 0) return false;
+    return shouldVote(config.layout, id) && !isVoter(config, id, this.#modules.directory.voter);
   }
 
   get acceptedLoss(): AcceptedLoss | undefined {

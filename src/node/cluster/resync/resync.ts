@@ -179,6 +179,10 @@ export class Resync {
     return { cause, partitions: missing.size, awaited: [...awaited, ...this.probation.awaited] };
   }
 
+  get awaitsVote(): boolean {
+    return this.#resyncState.awaitsVote;
+  }
+
   get reportedDirectory(): DirectoryState {
     const { state } = this.#modules.directory;
     return this.probation.isWaiting ? { ...state, position: 0 } : state;

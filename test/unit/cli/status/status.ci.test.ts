@@ -417,6 +417,10 @@ describe("the health assessment", () => {
     const [resyncing] = assessHealth([report("n1", { resync })]).problems;
     expect(resyncing?.what).toMatch(/^n1 serves no reads in 256 partitions: .* or salvaged$/);
     expect(resyncing?.advice).toBe("It recovers automatically.");
+    const [voteless] = assessHealth([
+      report("n1", { resync: { ...resync, partitions: 0 } }),
+    ]).problems;
+    expect(voteless?.what).toMatch(/^n1 has copied its data, but has not regained its vote/);
     const awaited = [{ node: "n3", what: "a copy of its partitions: unreachable" }];
     const [stuck] = assessHealth([report("n1", { resync: { ...resync, awaited } })]).problems;
     expect(stuck?.what).toMatch(/is waiting for n3 \(a copy of its partitions: unreachable\)$/);

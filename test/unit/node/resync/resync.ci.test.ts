@@ -5,6 +5,7 @@
 import { describe, expect, test } from "vitest";
 import { hex } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
+import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { parseRecordKey } from "../../../../src/core/record-key.ts";
 import { metaKey } from "../../../../src/node/replica/store/meta.ts";
 import { salvageDatabase } from "../../../../src/node/cluster/resync/salvage.ts";
@@ -556,4 +557,22 @@ test("while one of two peers is down, a resync copies from the other only once, 
   // One copy from n2 earlier, and now one from each peer.
   expect(n1.telemetry.count("resyncRecords")).toBe(3 * KEYS.length);
   expect(n1.telemetry.count("resyncBytes")).toBe(3 * copiedBytes);
+});
+
+test("another node may stop as soon as a node no longer reports its resync", async () => {
+  const cluster = await VirtualCluster.open();
+  const [n1, n3] = [cluster.node(1), cluster.node(3)];
+  await cluster.run(n1.put("k", "v"));
+  // The copy ends before the two configuration changes that move the vote to the new directory.
+  cluster.deliveryPolicy = ({ leg, payload }) => {
+    const { request } = leg === "request" ? decodeRequest(payload) : {};
+    return request?.kind === "document" && request.question.ask === "accept" ? [] : [1];
+  };
+  await restartOn(cluster, n3, new MemoryDisk());
+  await cluster.untilInSync();
+  cluster.deliveryPolicy = () => [1];
+  await cluster.time.runUntil(() => n3.resync === undefined);
+  n1.kill();
+  await cluster.time.advance(60_000);
+  expect(valueOf(await cluster.run(n3.get("k")))).toBe("v");
 });
