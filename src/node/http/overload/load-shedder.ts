@@ -308,7 +308,7 @@ export class LoadShedder {
     }
     const isLate = lanes.some(({ isUsed, limit }) => isUsed && limit.excessMs > LATE_MS);
     this.#refusalsPerTurn = REFUSALS_PER_TURN[isLate ? "whileLate" : "usual"];
-    this.#connections.update(now, requestTimeoutMaxMs);
+    this.#connections.update(now, requestTimeoutMaxMs, utilisation);
     telemetry.metrics.queuedRequests.with().set(lanes.reduce((sum, one) => sum + one.queued, 0));
     if (isOverloaded || this.#connections.delayMs(now) > 0) this.#endTurnSoon();
     // An idle node has no timer.

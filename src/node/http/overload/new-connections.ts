@@ -10,8 +10,10 @@ export interface Handshake {
 /** While connections keep arriving, they go first for `forMs` of every `everyMs`. */
 const PRIORITY = { everyMs: 200, forMs: 150, forMsInOverload: 30 };
 /** In overload, a handshake costs as much as several requests, and adds nothing to the throughput. */
-const HANDSHAKES = { perRequest: 0.1, perUpdate: 6, savedMax: 16, queuedMax: 16, waitMsMax: 500 };
-/** A host that connects this rarely, as a health probe does, may exceed `queuedMax`. */
+const HANDSHAKES = { perRequest: 0.02, perUpdate: 1, savedMax: 16, queuedMax: 16, waitMsMax: 500 };
+/** A process with time to spare allows more, because its clients may never reuse a connection. */
+const SPARE = { utilisationMax: 0.5, handshakesPerUpdate: 6 };
+/** A host that connects this rarely, as a health probe does, may exceed `queuedMax`, and goes first. */
 const RARE = { max: 8, withinMs: 1_000 };
 /** So many new connections between two updates show that clients have more requests than connections. */
 const SHORTAGE_ACCEPTS_MIN = 4;
@@ -26,7 +28,7 @@ const STUCK = { forMs: 300, turnMs: 25 };
 export class NewConnections {
   readonly #detector: OverloadDetector;
   /** Oldest first. */
-  readonly #handshakes: (Handshake & { readonly since: Instant })[] = [];
+  readonly #handshakes: (Handshake & { readonly since: Instant; readonly isRare: boolean })[] = [];
   readonly #byAddress = new Map<Handshake["address"], number>();
   #countedFrom: Instant = -Infinity;
   #handshakeBudget = 0;
@@ -52,9 +54,11 @@ export class NewConnections {
   }
 
   queue(handshake: Handshake, since: Instant): void {
-    const isFrequent = this.#detector.isOverloaded && this.#countFrom(handshake, since) > RARE.max;
-    if (isFrequent && this.#handshakes.length >= HANDSHAKES.queuedMax) return handshake.close();
-    this.#handshakes.push({ ...handshake, since });
+    const { isOverloaded } = this.#detector;
+    const isRare = isOverloaded && this.#countFrom(handshake, since) <= RARE.max;
+    if (isOverloaded && !isRare && this.#handshakes.length >= HANDSHAKES.queuedMax)
+      return handshake.close();
+    this.#handshakes.push({ ...handshake, since, isRare });
     this.#detector.arrived({ reusesConnection: false });
   }
 
@@ -83,7 +87,9 @@ export class NewConnections {
   beginHandshake(): boolean {
     const { isOverloaded } = this.#detector;
     if (isOverloaded && this.#handshakeBudget < 1) return false;
-    const handshake = isOverloaded ? this.#handshakes.pop() : this.#handshakes.shift();
+    const at = isOverloaded ? this.#handshakes.findLastIndex(({ isRare }) => isRare) : 0;
+    // Without a rare one, the index is -1, which is the newest.
+    const [handshake] = this.#handshakes.splice(at, 1);
     if (handshake === undefined) return false;
     if (isOverloaded) this.#handshakeBudget -= 1;
     this.#detector.left();
@@ -104,8 +110,9 @@ export class NewConnections {
     return Math.max(this.#accepts, this.#previousAccepts) >= SHORTAGE_ACCEPTS_MIN;
   }
 
-  update(now: Instant, waitMsMax: number): void {
-    this.#earn(HANDSHAKES.perUpdate);
+  update(now: Instant, waitMsMax: number, utilisation: number): void {
+    const hasSpareTime = utilisation < SPARE.utilisationMax;
+    this.#earn(hasSpareTime ? SPARE.handshakesPerUpdate : HANDSHAKES.perUpdate);
     this.#previousAccepts = this.#accepts;
     this.#accepts = 0;
     const limitMs = this.#detector.isOverloaded ? HANDSHAKES.waitMsMax : waitMsMax;
@@ -119,7 +126,11 @@ export class NewConnections {
   #countFrom({ address }: Handshake, now: Instant): number {
     if (now - this.#countedFrom >= RARE.withinMs) {
       this.#countedFrom = now;
-      this.#byAddress.clear();
+      // A frequent host stays so, or its first connections in each interval would use up the budget.
+      for (const [host, count] of this.#byAddress) {
+        if (count > 2 * RARE.max) this.#byAddress.set(host, RARE.max);
+        else this.#byAddress.delete(host);
+      }
     }
     const count = (this.#byAddress.get(address) ?? 0) + 1;
     this.#byAddress.set(address, count);

@@ -187,6 +187,22 @@ test("all TLS handshakes begin, except in overload", async () => {
   expect(node.telemetry.count("shedRequests", "handshake")).toBe(200 - begun);
 });
 
+test("a busy node in overload spends little on a flood of TLS handshakes, but lets each probe in", async () => {
+  const node = new ModelNode({ perSecond: 200 });
+  const surge = node.openLoop(1_000, 14);
+  await node.time.advance(3_000);
+  const begun = { service: 0, probe: 0 };
+  for (let nth = 0; nth < 2_000; nth++) {
+    const address = nth % 100 === 50 ? "probe" : "service";
+    node.shedder.queueHandshake({ address, begin: () => begun[address]++, close: () => {} });
+    await node.time.advance(5);
+  }
+  await node.run(surge);
+  expect(begun.probe).toBe(20);
+  expect(begun.service).toBeGreaterThan(50);
+  expect(begun.service).toBeLessThan(200);
+});
+
 test("an idle node keeps no timer", async () => {
   const node = new ModelNode({ perSecond: 200 });
   await node.run(node.openLoop(1_000, 3));
