@@ -40,14 +40,16 @@ describe("isolation from the majority", () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     cluster.cut([n3], [n1, n2]);
+    const reports: string[] = [];
     for (let second = 1; second <= 10; second++) {
       await cluster.time.advance(700);
       n3.clock.pause();
       await cluster.time.advance(200);
       n3.clock.resume();
       await cluster.time.advance(100);
-      if (second >= 4) expect(isolatedNodes(cluster)).toEqual([3]);
+      reports.push(isolatedNodes(cluster).join());
     }
+    expect(new Set(reports.slice(3))).toEqual(new Set(["3"]));
   });
 
   test("is reported by a node that can dial its peers but cannot be dialled", async () => {
