@@ -1,7 +1,11 @@
 import { createServer, type Server, type Socket } from "node:net";
+import type { Address } from "../../core/address.ts";
 import type { ProfileKind } from "../../ports/debug.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ClientBytes } from "./request/client-bytes.ts";
 import type { HotKeyCounts } from "../io/debug/hot-keys.ts";
+import { closeServer, listen } from "../io/listen.ts";
+import { copySocket } from "../io/socket-copies.ts";
 import type { RelayAddress } from "./relay.ts";
 import type { SharedArrival } from "./request/send-times.ts";
 
@@ -33,32 +37,95 @@ export interface Workers {
 }
 
 interface ClientListenerModules {
-  readonly workers: Workers;
+  readonly telemetry: Telemetry;
+  readonly workers: Workers | undefined;
   readonly arrival: () => SharedArrival;
   /** Serves the connection in this process. */
   readonly serve: (socket: Socket) => void;
 }
 
+const ACCEPTS_PER_TURN = 32;
+/** The copies cost a child process, which a node that is hardly used does not need. A failure is retried, but rarely. */
+const COPY_AFTER_CONNECTIONS = { first: 32, factor: 8 };
+
 /**
- * The listener of a member with workers. It reads nothing, so that the process that gets a connection also does its TLS
- * handshake. Like any server, it emits `drop` at the connection limit, which counts the connections of all processes.
+ * Accepts the connections of the client port, up to a limit that counts those of all the node's processes.
+ *
+ * Node.js accepts one connection per descriptor and turn of the event loop. A busy process has 10 to 50 turns a second,
+ * so a backlog would stay in the kernel, where admission control cannot see it and health probes wait behind it. The
+ * listener therefore accepts on several descriptors of the same socket.
+ *
+ * With workers it reads nothing, so that the process that gets a connection also does its TLS handshake.
  */
-export function createClientListener(
-  connectionsMax: number,
-  { workers, arrival, serve }: ClientListenerModules,
-): Server {
-  let servedHere = 0;
-  const server = createServer({ pauseOnConnect: true, allowHalfOpen: true, noDelay: true });
-  return server.on("connection", (socket) => {
-    if (servedHere + workers.connections >= connectionsMax) {
+export class ClientListener {
+  readonly #connectionsMax: number;
+  readonly #modules: ClientListenerModules;
+  readonly #first: Server;
+  readonly #copies: Server[] = [];
+  readonly #closing = new AbortController();
+  #copying: Promise<void> | undefined;
+  #servedHere = 0;
+  #accepted = 0;
+  #copyAt = COPY_AFTER_CONNECTIONS.first;
+
+  constructor(connectionsMax: number, modules: ClientListenerModules) {
+    this.#connectionsMax = connectionsMax;
+    this.#modules = modules;
+    this.#first = this.#createServer();
+  }
+
+  /** Undefined unless it is listening. */
+  get address(): Address | undefined {
+    const bound = this.#first.address();
+    if (bound === null || typeof bound === "string") return undefined;
+    return { host: bound.address, port: bound.port };
+  }
+
+  /** @throws KvError `address-in-use`, `option-invalid` */
+  listen(address: Address): Promise<void> {
+    return listen(this.#first, address);
+  }
+
+  /** Stops accepting, and resolves when the connections that this process serves have closed. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await Promise.all([this.#copying, ...[this.#first, ...this.#copies].map(closeServer)]);
+  }
+
+  #createServer(): Server {
+    const hasWorkers = this.#modules.workers !== undefined;
+    const options = { pauseOnConnect: hasWorkers, allowHalfOpen: hasWorkers, noDelay: true };
+    return createServer(options, (socket) => this.#accept(socket));
+  }
+
+  #accept(socket: Socket): void {
+    const { arrival, serve, telemetry, workers } = this.#modules;
+    this.#accepted += 1;
+    if (this.#accepted === this.#copyAt) this.#copying = this.#addCopies();
+    if (this.#servedHere + (workers?.connections ?? 0) >= this.#connectionsMax) {
       socket.destroy();
-      server.emit("drop");
-      return;
+      return telemetry.metrics.refused.with("clientConnectionsMax").add();
     }
-    if (workers.handOver(socket, arrival())) return;
-    servedHere += 1;
-    socket.once("close", () => (servedHere -= 1));
-    socket.resume();
+    if (workers?.handOver(socket, arrival()) === true) return;
+    this.#servedHere += 1;
+    socket.once("close", () => (this.#servedHere -= 1));
+    if (workers !== undefined) socket.resume();
     serve(socket);
-  });
+  }
+
+  async #addCopies(): Promise<void> {
+    try {
+      await copySocket(this.#first, {
+        count: ACCEPTS_PER_TURN - 1 - this.#copies.length,
+        signal: this.#closing.signal,
+        onCopy: (handle) => this.#copies.push(this.#createServer().listen(handle)),
+      });
+    } catch (error) {
+      this.#copyAt = this.#accepted * COPY_AFTER_CONNECTIONS.factor;
+      this.#modules.telemetry.log.warn(
+        { err: error },
+        "cannot run a child process to duplicate the client port, so the node accepts connections slowly while it is busy",
+      );
+    }
+  }
 }

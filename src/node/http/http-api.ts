@@ -1,6 +1,5 @@
-import { once } from "node:events";
 import { createServer, IncomingMessage, type Server } from "node:http";
-import { Server as NetServer, Socket } from "node:net";
+import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { Address } from "../../core/address.ts";
 import type { Config } from "../../core/config/config.ts";
@@ -9,7 +8,6 @@ import { MIRROR_HEADER, mirrorRefusal } from "../../core/mirror/site-report.ts";
 import { CLUSTER_HEADER } from "../../core/node-routes.ts";
 import type { NodeView } from "../../ports/node-view.ts";
 import { certificateRejection, type Certificates } from "../io/certificates.ts";
-import { listen } from "../io/listen.ts";
 import { watchUtilisation } from "../io/process-metrics.ts";
 import type { AccessGate } from "./access/access-gate.ts";
 import { AuditLog } from "./access/audit-log.ts";
@@ -42,7 +40,7 @@ import { LoadShedder } from "./overload/load-shedder.ts";
 import { ParseErrors } from "./parse-errors.ts";
 import { UserRates } from "./access/user-rates.ts";
 import { SendTimes, type SharedArrival } from "./request/send-times.ts";
-import { createClientListener, type Workers } from "./client-listener.ts";
+import { ClientListener, type Workers } from "./client-listener.ts";
 import { openRelayServer, RelayClient, type RelayAddress } from "./relay.ts";
 import { arrivalOf, RELAYED_CLIENTS } from "./request/relayed-client.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -109,9 +107,9 @@ export class HttpApi {
   readonly #options: HttpApiOptions;
   readonly #modules: RouteModules & HttpApiModules;
   readonly #shedder: LoadShedder;
+  /** It does not listen, but is handed its connections. */
   readonly #server: Server;
-  /** The same as `#server`, unless the member has workers. */
-  readonly #listener: NetServer;
+  readonly #listener: ClientListener;
   readonly #relayToMember: RelayClient | undefined;
   #relayServer: Server | undefined;
   /** In the member: the connections on which workers relay requests. */
@@ -171,7 +169,12 @@ export class HttpApi {
         view.clusterConfig.layout.members.some(({ address }) => address.host === host),
     });
     this.#server = this.#createServer(modules.certificates);
-    this.#listener = this.#createListener();
+    this.#listener = new ClientListener(options.clientConnectionsMax, {
+      telemetry: modules.telemetry,
+      workers: modules.workers,
+      arrival: () => this.#sendTimes.share(),
+      serve: (socket) => void this.#server.emit("connection", socket),
+    });
     this.#relayToMember = modules.member && new RelayClient(modules.member.relay, this.#sendTimes);
     this.#handshakes = modules.certificates && new Handshakes(this.#server);
     this.#receiveRequests();
@@ -181,10 +184,9 @@ export class HttpApi {
   static async open(options: HttpApiOptions, modules: HttpApiModules): Promise<HttpApi> {
     const api = new HttpApi(options, modules);
     if (modules.member === undefined && modules.isAdopting !== true)
-      await listen(api.#listener, options.address);
-    // node:http starts to check request timeouts at this event, which a server that is only handed its connections
-    // would never emit.
-    if (!api.#server.listening) api.#server.emit("listening");
+      await api.#listener.listen(options.address);
+    // node:http starts to check request timeouts at this event.
+    api.#server.emit("listening");
     api.#sendTimes.start();
     if (modules.workers !== undefined) await api.#startWorkers(modules.workers);
     return api;
@@ -460,16 +462,6 @@ export class HttpApi {
     return this.#options.tlsOptional !== "none";
   }
 
-  #createListener(): NetServer {
-    const { workers } = this.#modules;
-    if (workers === undefined) return this.#server;
-    return createClientListener(this.#options.clientConnectionsMax, {
-      workers,
-      arrival: () => this.#sendTimes.share(),
-      serve: (socket) => void this.#server.emit("connection", socket),
-    });
-  }
-
   /** Passes the requests of both parsers to `#serve`, and invalid input to `#refuseInput`. */
   #receiveRequests(): void {
     const server = this.#server;
@@ -493,11 +485,9 @@ export class HttpApi {
 
   #enforceLimits(): void {
     this.#server.on("connection", () => this.#shedder.accepted());
-    this.#server.maxConnections = this.#options.clientConnectionsMax;
     // By default node:http silently drops headers beyond a certain number. Here only their total size is bounded.
     this.#server.maxHeadersCount = 0;
     const { refused } = this.#modules.telemetry.metrics;
-    this.#listener.on("drop", () => refused.with("clientConnectionsMax").add());
     this.#server.setTimeout(stuckMsOf(this.#options), (socket) => {
       // An idle connection ends here too, but is not counted as refused.
       if (this.#connections.get(socket)?.isSent === false) {
@@ -508,9 +498,7 @@ export class HttpApi {
   }
 
   get address(): Address {
-    const bound = this.#listener.address();
-    if (bound === null || typeof bound === "string") return this.#options.address;
-    return { host: bound.address, port: bound.port };
+    return this.#listener.address ?? this.#options.address;
   }
 
   // Connections.
@@ -610,10 +598,9 @@ export class HttpApi {
   async drain(): Promise<void> {
     this.#draining = true;
     this.#sendTimes.stop();
-    // Avoids the HTTP server's `close` and `closeIdleConnections`. They treat a connection as idle once its response is
-    // complete in memory, and would truncate what a slow client has not read yet.
-    const closed = this.#listener.listening ? once(this.#listener, "close") : undefined;
-    NetServer.prototype.close.call(this.#listener);
+    // The HTTP server is closed last. It treats a connection as idle once its response is complete in memory, and would
+    // truncate what a slow client has not read yet.
+    const closed = this.#listener.close();
     const workersDrained = this.#modules.workers?.drain();
     this.#handshakes?.end();
     for (const [socket, newest] of this.#connections) {

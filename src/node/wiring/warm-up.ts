@@ -7,8 +7,8 @@ const BUSY_REQUESTS_MIN = 10;
 
 /**
  * The wait before a member that restarts in a busy cluster opens its client port. Its peers send it their full load at
- * once, before its code is compiled. Turns of the event loop are then long, and Node.js accepts one connection per turn,
- * so clients would queue here although other nodes could serve them. In an idle cluster it takes one sample.
+ * once, before its code is compiled. Turns of the event loop are then long, so clients would queue here although other
+ * nodes could serve them. In an idle cluster it takes one sample.
  */
 export async function warmUp(
   clock: Clock,

@@ -18,8 +18,6 @@ export interface FinishedRequest {
 
 /** What has happened since the last update. */
 export interface Usage {
-  /** Requests wait in the kernel, where no latency shows them. */
-  readonly areTurnsTooLong: boolean;
   /** The most keys that were running at once. */
   readonly peak: number;
   readonly hasQueued: boolean;
@@ -89,10 +87,7 @@ export class AdaptiveLimit {
     sample.fastMs += keys * tookMs;
   }
 
-  update(
-    { areTurnsTooLong, hasQueued, isOverloaded, peak, utilisation }: Usage,
-    now: Instant,
-  ): void {
+  update({ hasQueued, isOverloaded, peak, utilisation }: Usage, now: Instant): void {
     const { initial, min, targetDelayMs } = this.#options;
     const hasSpareTime = utilisation < SPARE.utilisationMax;
     const isIdle = utilisation < IDLE_UTILISATION;
@@ -101,14 +96,12 @@ export class AdaptiveLimit {
     this.#sample = emptySample();
     if (served > 0) {
       this.#latencyMs = totalMs / served;
-      if ((peak <= min && !areTurnsTooLong && !isOverloaded) || fastestMs < this.#baselineMs)
+      if ((peak <= min && !isOverloaded) || fastestMs < this.#baselineMs)
         this.#baselineMs = fastestMs;
     }
     // With time to spare, timeouts come from locks or missing replicas, and a lower limit would only delay those errors.
     const judged = served + (hasSpareTime ? 0 : failedLate);
-    if (areTurnsTooLong) {
-      this.#keys = Math.max(min, Math.floor(Math.min(this.#keys, peak) / 2));
-    } else if (fast < judged * FAST_SHARE_MIN) {
+    if (fast < judged * FAST_SHARE_MIN) {
       const factor = Math.min(0.9, Math.max(0.5, this.targetMs / this.#latencyMs));
       this.#keys = Math.max(min, Math.floor(this.#keys * factor));
       this.#loweredAt = now;

@@ -27,7 +27,7 @@ export type RequestKind = keyof typeof LANES;
 
 const UPDATE_MS = 100;
 /** A connection is read again only after its response, so this also limits how many requests the next turn parses. */
-const REFUSALS_PER_TURN = { usual: 64, whileLate: 16 };
+const REFUSALS_PER_TURN = { usual: 64, whileLate: 32 };
 /** A request takes a dozen turns or more. If started ones are this late, refusals give way, so that they do not time out. */
 const LATE_MS = 300;
 const NO_SLOTS: KeySlots = [];
@@ -94,7 +94,6 @@ export class LoadShedder {
   readonly #connections = new NewConnections(this.#detector);
   /** These keep their place until the end of a turn, which limits how many requests one turn starts. */
   #finished: Finished[] = [];
-  #observedCount = 0;
   readonly #refusals: ((error: KvError) => void)[] = [];
   #refusalsPerTurn = REFUSALS_PER_TURN.usual;
   #isTurnEnding = false;
@@ -171,7 +170,6 @@ export class LoadShedder {
   /** Called for each new connection. */
   accepted(): void {
     this.#connections.accepted();
-    this.#endTurnSoon();
   }
 
   queueHandshake({ address, begin, close }: Handshake): void {
@@ -268,17 +266,13 @@ export class LoadShedder {
     const now = this.#modules.clock.now();
     const finished = this.#finished;
     this.#isTurnEnding = false;
-    for (const one of finished.slice(this.#observedCount)) one.lane.limit.observe(one, now);
-    this.#observedCount = finished.length;
-    for (const respond of this.#refusals.splice(0, this.#refusalsPerTurn)) respond(OVERLOADED);
-    if (this.#connections.takeNextTurn(now)) return this.#endTurnSoon();
     this.#finished = [];
-    this.#observedCount = 0;
+    for (const one of finished) one.lane.limit.observe(one, now);
+    for (const respond of this.#refusals.splice(0, this.#refusalsPerTurn)) respond(OVERLOADED);
     for (const one of finished) one.lane.release(one);
     this.#connections.served(finished.length);
     const hasBegun = this.#connections.beginHandshake();
-    if (hasBegun || this.#connections.mayBePending || this.#refusals.length > 0)
-      this.#endTurnSoon();
+    if (hasBegun || this.#refusals.length > 0) this.#endTurnSoon();
   };
 
   #startUpdates(now: Instant): void {
@@ -299,12 +293,10 @@ export class LoadShedder {
     const isOverloaded = this.#detectOverload(lanes, now);
     const elapsedMs = Math.max(UPDATE_MS, now - this.#updatedAt);
     const utilisation = this.#modules.utilisation();
-    // In overload, refusals make the turns long, and lower limits would only leave more time for those.
-    const areTurnsTooLong = !isOverloaded && this.#connections.areStuck(now, elapsedMs);
     for (const lane of lanes) {
       const overdueMs = this.#detector.waitMs + 2 * lane.limit.targetMs;
       lane.evictQueuedBefore(now - (isOverloaded ? overdueMs : requestTimeoutMaxMs));
-      lane.update({ areTurnsTooLong, elapsedMs, isOverloaded, now, utilisation });
+      lane.update({ elapsedMs, isOverloaded, now, utilisation });
     }
     const isLate = lanes.some(({ isUsed, limit }) => isUsed && limit.excessMs > LATE_MS);
     this.#refusalsPerTurn = REFUSALS_PER_TURN[isLate ? "whileLate" : "usual"];

@@ -7,8 +7,6 @@ export interface Handshake {
   readonly close: () => void;
 }
 
-/** While connections keep arriving, they go first for `forMs` of every `everyMs`. */
-const PRIORITY = { everyMs: 200, forMs: 150, forMsInOverload: 30 };
 /** In overload, a handshake costs as much as several requests, and adds nothing to the throughput. */
 const HANDSHAKES = { perRequest: 0.02, perUpdate: 1, savedMax: 16, queuedMax: 16, waitMsMax: 500 };
 /** A process with time to spare allows more, because its clients may never reuse a connection. */
@@ -17,14 +15,8 @@ const SPARE = { utilisationMax: 0.5, handshakesPerUpdate: 6 };
 const RARE = { max: 8, withinMs: 1_000 };
 /** So many new connections between two updates show that clients have more requests than connections. */
 const SHORTAGE_ACCEPTS_MIN = 4;
-/** The kernel's queue is stuck if it has not been empty for `forMs`, and turns take longer than `turnMs`. */
-const STUCK = { forMs: 300, turnMs: 25 };
 
-/**
- * Brings new connections out of the kernel's queue, where their delay is invisible and a health probe waits with them.
- * Node.js accepts one connection per turn of the event loop, so turns must be short while more are pending: no queued
- * request starts meanwhile, and no TLS handshake.
- */
+/** Counts new connections, and decides when their TLS handshakes begin. */
 export class NewConnections {
   readonly #detector: OverloadDetector;
   /** Oldest first. */
@@ -32,13 +24,9 @@ export class NewConnections {
   readonly #byAddress = new Map<Handshake["address"], number>();
   #countedFrom: Instant = -Infinity;
   #handshakeBudget = 0;
-  #hasAccepted = false;
-  /** Since when every turn has accepted a connection. */
-  #pendingSince: Instant | undefined;
   /** Since the last update, and in the interval before. */
   #accepts = 0;
   #previousAccepts = 0;
-  #priorityFrom: Instant = -Infinity;
 
   constructor(detector: OverloadDetector) {
     this.#detector = detector;
@@ -49,7 +37,6 @@ export class NewConnections {
   }
 
   accepted(): void {
-    this.#hasAccepted = true;
     this.#accepts += 1;
   }
 
@@ -60,27 +47,6 @@ export class NewConnections {
       return handshake.close();
     this.#handshakes.push({ ...handshake, since, isRare });
     this.#detector.arrived({ reusesConnection: false });
-  }
-
-  /** To be called once at the end of a turn. @returns whether the next turn belongs to new connections */
-  takeNextTurn(now: Instant): boolean {
-    this.#pendingSince = this.#hasAccepted ? (this.#pendingSince ?? now) : undefined;
-    if (!this.#hasAccepted) return false;
-    this.#hasAccepted = false;
-    if (now - this.#priorityFrom >= PRIORITY.everyMs) this.#priorityFrom = now;
-    const forMs = this.#detector.isOverloaded ? PRIORITY.forMsInOverload : PRIORITY.forMs;
-    return now - this.#priorityFrom < forMs;
-  }
-
-  /** Only a turn that accepts nothing shows that the kernel's queue is empty. */
-  get mayBePending(): boolean {
-    return this.#pendingSince !== undefined;
-  }
-
-  /** @param elapsedMs since the last update */
-  areStuck(now: Instant, elapsedMs: number): boolean {
-    const pendingMs = now - (this.#pendingSince ?? now);
-    return pendingMs >= STUCK.forMs && elapsedMs > this.#accepts * STUCK.turnMs;
   }
 
   /** In overload the newest goes first, because its client is the likeliest to still need it. @returns whether one began */

@@ -12,7 +12,7 @@ import { PauseDetector, STALL_MS_MIN } from "../../io/pause-detector.ts";
 const TICK_MS = 1_000;
 /** A longer interval between two ticks was a pause, during which connections may have piled up. */
 const PAUSE_MS_MIN = 2 * TICK_MS;
-/** The time to accept and read those connections. Node.js accepts one per turn of the event loop. */
+/** The time to accept and read those connections. A turn of the event loop accepts only a few. */
 const TICKS_AFTER_PAUSE = 5;
 const BACKLOG_MS = TICKS_AFTER_PAUSE * TICK_MS;
 

@@ -1,11 +1,11 @@
 import { spawn, type ChildProcess } from "node:child_process";
 import type { Socket } from "node:net";
-import { existsSync } from "node:fs";
 import process from "node:process";
 import type { NodeId } from "../../../core/ids.ts";
 import { METRICS, type MetricName } from "../../../ports/metrics.ts";
 import type { SharedArrival } from "../request/send-times.ts";
 import type { HeldBytes } from "../request/client-bytes.ts";
+import { nodeProgram } from "../../io/node-program.ts";
 import { addedUsage, NO_USAGE, type ProcessUsage } from "../../io/process-metrics.ts";
 import type { SeriesValues, SystemTelemetry } from "../../io/telemetry.ts";
 import {
@@ -78,9 +78,7 @@ export class WorkerProcess {
     this.#modules = modules;
     // An inspector's port is taken by the member.
     const flags = process.execArgv.filter((flag) => !flag.startsWith("--inspect"));
-    // An upgrade of Node.js, such as a snap's refresh, may have deleted the program that this process runs.
-    const program = existsSync(process.execPath) ? process.execPath : "node";
-    this.#child = spawn(program, [...flags, mainFile, "serve", "--as-worker"], {
+    this.#child = spawn(nodeProgram(), [...flags, mainFile, "serve", "--as-worker"], {
       stdio: ["ignore", "ignore", "inherit", "ipc"],
     });
     this.ended = new Promise<string>((resolve) => {

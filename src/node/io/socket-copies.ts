@@ -1,0 +1,56 @@
+import { spawn, type SendHandle } from "node:child_process";
+import type { Server } from "node:net";
+import process from "node:process";
+import { nodeProgram } from "./node-program.ts";
+
+/** Given a raw handle, unlike a `Server`, the child does not listen, and so cannot take a client's connection. */
+const ECHO = `process.on("message", (count, handle) => { while (count-- > 0) process.send("copy", handle); })`;
+const TIMEOUT_MS = 60_000;
+
+/** A descriptor for `Server.listen`. */
+export interface SocketHandle {
+  close(): void;
+}
+
+interface CopyOptions {
+  readonly count: number;
+  readonly signal: AbortSignal;
+  /** Takes over the handle. */
+  readonly onCopy: (handle: SocketHandle) => void;
+}
+
+/**
+ * Duplicates the descriptor of a listening socket. Node.js has no `dup`, but each handle that arrives over an IPC channel
+ * is a new descriptor. So a short-lived child process gets the socket, and sends it back `count` times.
+ *
+ * Settles when the child no longer holds the socket.
+ * @throws if the child cannot start or ends early, unless `signal` has ended it
+ */
+export async function copySocket(
+  server: Server,
+  { count, onCopy, signal }: CopyOptions,
+): Promise<void> {
+  const child = spawn(nodeProgram(), ["-e", ECHO], {
+    // The node's flags may name an inspector's port, or modules to preload.
+    env: { ...process.env, NODE_OPTIONS: "" },
+    stdio: ["ignore", "ignore", "ignore", "ipc"],
+    killSignal: "SIGKILL",
+    timeout: TIMEOUT_MS,
+    signal,
+  });
+  let missing = count;
+  child.on("message", (_, sent) => {
+    const handle = sent as SocketHandle | undefined;
+    // It is absent if this process is out of descriptors.
+    if (handle === undefined || signal.aborted) handle?.close();
+    else onCopy(handle);
+    missing -= 1;
+    if (missing === 0) child.kill("SIGKILL");
+  });
+  let cause: Error | undefined;
+  child.on("error", (error) => (cause = error));
+  const closed = new Promise((resolve) => child.once("close", (code, by) => resolve(by ?? code)));
+  if (child.connected) child.send(count, Reflect.get(server, "_handle") as SendHandle, () => {});
+  const end = await closed;
+  if (missing > 0 && !signal.aborted) throw cause ?? new Error(`it ended with ${String(end)}`);
+}

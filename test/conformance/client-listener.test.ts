@@ -1,0 +1,95 @@
+import { once } from "node:events";
+import { connect, createServer, type Socket } from "node:net";
+import process from "node:process";
+import { expect, onTestFinished, test } from "vitest";
+import { ClientListener } from "../../src/node/http/client-listener.ts";
+import { closeServer, listen } from "../../src/node/io/listen.ts";
+import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
+import { eventually } from "../support/eventually.ts";
+import { freePorts } from "../support/processes/free-ports.ts";
+
+async function openListener(connectionsMax = 1_000) {
+  const [port = 0] = await freePorts(1);
+  const address = { host: "127.0.0.1", port };
+  const telemetry = new RecordingTelemetry();
+  const served = new Set<Socket>();
+  let turn: { accepted: number } | undefined;
+  let perTurnMax = 0;
+  const serve = (socket: Socket): void => {
+    if (turn === undefined) setImmediate(() => (turn = undefined));
+    turn ??= { accepted: 0 };
+    perTurnMax = Math.max(perTurnMax, (turn.accepted += 1));
+    served.add(socket);
+    socket.once("close", () => served.delete(socket)).write("hello");
+    socket.resume();
+  };
+  const arrival = () => expect.unreachable();
+  const modules = { arrival, serve, telemetry, workers: undefined };
+  const listener = new ClientListener(connectionsMax, modules);
+  await listener.listen(address);
+  onTestFinished(() => listener.close());
+
+  /** Connects that many clients at once, and then disconnects them. */
+  const burst = async (count: number) => {
+    perTurnMax = 0;
+    const clients = Array.from({ length: count }, () => connect(address));
+    const greeted = await Promise.all(
+      clients.map(
+        (client) =>
+          new Promise<boolean>((resolve) => {
+            client.once("data", () => resolve(true)).once("close", () => resolve(false));
+          }),
+      ),
+    );
+    const closed = [...served].map((socket) => once(socket, "close"));
+    for (const client of clients) client.destroy();
+    await Promise.all(closed);
+    return { greeted: greeted.filter(Boolean).length, perTurnMax };
+  };
+  const awaitCopies = () =>
+    eventually(async () => expect((await burst(64)).perTurnMax).toBeGreaterThanOrEqual(32));
+  return { address, awaitCopies, burst, listener, telemetry };
+}
+
+test("a listener that is in use accepts 32 connections per turn of the event loop, and loses none", async () => {
+  const { burst } = await openListener();
+  const greeted = new Set<number>();
+  await eventually(async () => {
+    const result = await burst(100);
+    greeted.add(result.greeted);
+    expect(result.perTurnMax).toBe(32);
+  });
+  expect([...greeted]).toEqual([100]);
+});
+
+test("the limit of 40 connections holds for all descriptors together", async () => {
+  const { awaitCopies, burst, telemetry } = await openListener(40);
+  await awaitCopies();
+  const refused = () => telemetry.count("refused", "clientConnectionsMax");
+  const before = refused();
+  expect((await burst(100)).greeted).toBe(40);
+  expect(refused() - before).toBe(60);
+});
+
+test.each(["while", "after"])("closing frees the port %s the copies are made", async (when) => {
+  const { address, awaitCopies, burst, listener, telemetry } = await openListener();
+  await (when === "while" ? burst(32) : awaitCopies());
+  await listener.close();
+  const successor = createServer();
+  await listen(successor, address);
+  await closeServer(successor);
+  expect(telemetry.lines).toEqual([]);
+});
+
+test.each(["/usr/bin/false", "/dev/null"])(
+  "if %s is in the place of Node.js, the listener warns, keeps accepting, and tries again later",
+  async (program) => {
+    const { awaitCopies, burst, telemetry } = await openListener();
+    const { execPath } = process;
+    process.execPath = program;
+    const first = await burst(32).finally(() => (process.execPath = execPath));
+    expect(first.greeted).toBe(32);
+    await eventually(() => expect(telemetry.lines).toMatchObject([{ level: "warn" }]));
+    await awaitCopies();
+  },
+);
