@@ -124,7 +124,7 @@ export class ClientListener {
       this.#copyAt = this.#accepted * COPY_AFTER_CONNECTIONS.factor;
       this.#modules.telemetry.log.warn(
         { err: error },
-        "cannot run a child process to duplicate the client port, so the node accepts connections slowly while it is busy",
+        "cannot duplicate the client port's descriptor, so the node accepts connections slowly while it is busy",
       );
     }
   }

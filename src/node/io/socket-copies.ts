@@ -4,7 +4,10 @@ import process from "node:process";
 import { nodeProgram } from "./node-program.ts";
 
 /** Given a raw handle, unlike a `Server`, the child does not listen, and so cannot take a client's connection. */
-const ECHO = `process.on("message", (count, handle) => { while (count-- > 0) process.send("copy", handle); })`;
+const ECHO = `process.on("message", (count, handle) => {
+  while (count-- > 0) process.send("copy", handle);
+  process.send("done");
+})`;
 const TIMEOUT_MS = 60_000;
 
 /** A descriptor for `Server.listen`. */
@@ -24,7 +27,7 @@ interface CopyOptions {
  * is a new descriptor. So a short-lived child process gets the socket, and sends it back `count` times.
  *
  * Settles when the child no longer holds the socket.
- * @throws if the child cannot start or ends early, unless `signal` has ended it
+ * @throws if copies are missing, unless `signal` has aborted
  */
 export async function copySocket(
   server: Server,
@@ -34,23 +37,29 @@ export async function copySocket(
     // The node's flags may name an inspector's port, or modules to preload.
     env: { ...process.env, NODE_OPTIONS: "" },
     stdio: ["ignore", "ignore", "ignore", "ipc"],
+    // A terminal's signals are not meant for it. It exits by itself when the channel closes.
+    detached: true,
     killSignal: "SIGKILL",
     timeout: TIMEOUT_MS,
     signal,
   });
   let missing = count;
-  child.on("message", (_, sent) => {
-    const handle = sent as SocketHandle | undefined;
-    // It is absent if this process is out of descriptors.
-    if (handle === undefined || signal.aborted) handle?.close();
-    else onCopy(handle);
-    missing -= 1;
-    if (missing === 0) child.kill("SIGKILL");
-  });
   let cause: Error | undefined;
+  child.on("message", (message, sent) => {
+    if (message === "done") {
+      // Node.js drops a message whose handle the kernel could not deliver.
+      if (missing > 0) cause = new Error("this process has no free descriptors");
+      return void child.kill("SIGKILL");
+    }
+    const handle = sent as unknown as SocketHandle;
+    missing -= 1;
+    if (signal.aborted) handle.close();
+    else onCopy(handle);
+  });
   child.on("error", (error) => (cause = error));
   const closed = new Promise((resolve) => child.once("close", (code, by) => resolve(by ?? code)));
   if (child.connected) child.send(count, Reflect.get(server, "_handle") as SendHandle, () => {});
   const end = await closed;
-  if (missing > 0 && !signal.aborted) throw cause ?? new Error(`it ended with ${String(end)}`);
+  if (missing > 0 && !signal.aborted)
+    throw cause ?? new Error(`the child process ended with ${String(end)}`);
 }

@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import type { Profiler } from "node:inspector";
 import { connect } from "node:net";
@@ -12,6 +12,7 @@ import { needs } from "../../support/needs.ts";
 import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
 import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { folderPrefix } from "../../support/processes/leftovers.ts";
+import { openSocketCount } from "../../support/processes/malformed-input.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 import { metricsOf } from "../../support/processes/scrape.ts";
 import { kv } from "../../support/processes/shell.ts";
@@ -157,7 +158,7 @@ describe("two members, of which n1 has two workers", () => {
   test.skipIf(!existsSync("/proc"))(
     "100 pipelined waiting reads do not take 100 of the member's descriptors",
     async () => {
-      const descriptors = (): number => readdirSync(`/proc/${cluster.node("n1").pid}/fd`).length;
+      const descriptors = (): number => openSocketCount(cluster.node("n1").pid);
       const before = descriptors();
       const socket = connect(Number(new URL(url).port), "127.0.0.1");
       const get = (target: string): string => `GET ${target} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n`;

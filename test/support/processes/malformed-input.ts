@@ -118,18 +118,19 @@ export function responseViolation({ status, head, body }: ParsedResponse): strin
   return status === 500 ? `a bug: ${body}` : undefined;
 }
 
-/** Open sockets of a process. */
+/** Open sockets of a process. A socket with several descriptors, such as the client port, counts once. */
 export function openSocketCount(pid: number): number {
   const folder = `/proc/${pid}/fd`;
-  const isSocket = (fd: string): boolean => {
+  const targetOf = (fd: string): string => {
     try {
-      return readlinkSync(`${folder}/${fd}`).startsWith("socket:");
+      return readlinkSync(`${folder}/${fd}`);
     } catch {
       // It was closed meanwhile.
-      return false;
+      return "";
     }
   };
-  return readdirSync(folder).filter(isSocket).length;
+  const targets = readdirSync(folder).map(targetOf);
+  return new Set(targets.filter((target) => target.startsWith("socket:"))).size;
 }
 
 /** Bytes used of the JavaScript heap. Garbage counts until the next collection. */
