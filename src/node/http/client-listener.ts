@@ -45,7 +45,7 @@ interface ClientListenerModules {
 }
 
 const ACCEPTS_PER_TURN = 32;
-/** The copies cost a child process, which a node that is hardly used does not need. A failure is retried, but rarely. */
+/** A node that is hardly used needs no copies. After a failure, it tries again at `factor` times as many connections. */
 const COPY_AFTER_CONNECTIONS = { first: 32, factor: 8 };
 
 /**
