@@ -1,3 +1,4 @@
+import { jsonOf } from "../../core/encoding/json-fields.ts";
 import { fromBase64 } from "../../core/encoding/bytes.ts";
 import { readable } from "./readable.ts";
 import {
@@ -11,7 +12,6 @@ import {
 } from "./reading.ts";
 import {
   isJsonObject,
-  jsonOf,
   textOf,
   type HttpResponse,
   type JsonObject,

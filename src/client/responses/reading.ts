@@ -1,9 +1,8 @@
 import { isBytes } from "../arguments.ts";
 import { fromBase64 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
-import { fieldsOf, textIn } from "../../core/encoding/json-fields.ts";
+import { fieldsOf, jsonOf, textIn } from "../../core/encoding/json-fields.ts";
 import {
-  jsonOf,
   problemOf,
   quorumOf,
   refusalOf,

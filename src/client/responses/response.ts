@@ -8,7 +8,7 @@ import {
   type Outcome,
   type Retry,
 } from "../../core/errors.ts";
-import { fieldsOf } from "../../core/encoding/json-fields.ts";
+import { fieldsOf, jsonOf } from "../../core/encoding/json-fields.ts";
 import { retryAfterMsOf } from "./retry-after.ts";
 
 export interface HttpResponse {
@@ -99,15 +99,6 @@ export function problemOf(response: HttpResponse): ReadonlyMap<string, unknown> 
 /** @returns undefined unless the bytes are one JSON object. */
 export function jsonObject(body: Uint8Array): ReadonlyMap<string, unknown> | undefined {
   return fieldsOf(jsonOf(body));
-}
-
-/** @returns undefined unless the bytes are JSON. */
-export function jsonOf(body: Uint8Array): unknown {
-  try {
-    return JSON.parse(utf8Text(body) ?? "");
-  } catch {
-    return undefined;
-  }
 }
 
 /**

@@ -1,9 +1,8 @@
-import { fieldsOf } from "../../core/encoding/json-fields.ts";
+import { fieldsOf, jsonOf } from "../../core/encoding/json-fields.ts";
 import type { NodeRoutes } from "../../core/node-routes.ts";
 import {
   isJsonObject,
   jsonObject,
-  jsonOf,
   textOf,
   type HttpResponse,
   type JsonObject,

@@ -1,3 +1,4 @@
+import { jsonOf } from "../../core/encoding/json-fields.ts";
 import { KvError } from "../../core/errors.ts";
 import {
   MIRROR_HEADER,
@@ -7,7 +8,7 @@ import {
 } from "../../core/mirror/site-report.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";
 import { probe } from "../endpoints/exchange.ts";
-import { isJsonObject, jsonOf, refusalOf, type HttpResponse } from "../responses/response.ts";
+import { isJsonObject, refusalOf, type HttpResponse } from "../responses/response.ts";
 import type { BucketSite, CallContext } from "./attempt.ts";
 import { changesCluster, type Call } from "./call.ts";
 import { CommonSite } from "./common-site.ts";

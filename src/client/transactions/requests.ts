@@ -1,3 +1,4 @@
+import { jsonOf } from "../../core/encoding/json-fields.ts";
 import { utf8 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../core/version/strong/intent.ts";
@@ -5,7 +6,6 @@ import { readingOf } from "../responses/batch-results.ts";
 import type { Absent, Found } from "../responses/reading.ts";
 import {
   isJsonObject,
-  jsonOf,
   refusalOf,
   textOf,
   type HttpResponse,

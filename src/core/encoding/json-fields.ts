@@ -1,3 +1,14 @@
+import { utf8Text } from "./bytes.ts";
+
+/** @returns undefined unless the bytes are JSON in UTF-8 */
+export function jsonOf(bytes: Uint8Array): unknown {
+  try {
+    return JSON.parse(utf8Text(bytes) ?? "");
+  } catch {
+    return undefined;
+  }
+}
+
 /** The fields of untrusted JSON. @returns undefined unless it is an object */
 export function fieldsOf(json: unknown): ReadonlyMap<string, unknown> | undefined {
   if (typeof json !== "object" || json === null || Array.isArray(json)) return undefined;

@@ -1,6 +1,6 @@
-import { utf8, utf8Text } from "../encoding/bytes.ts";
+import { utf8 } from "../encoding/bytes.ts";
 import { DecodeError } from "../encoding/codec.ts";
-import { fieldsOf } from "../encoding/json-fields.ts";
+import { fieldsOf, jsonOf } from "../encoding/json-fields.ts";
 import { isErrorCode, KvError, type ErrorData } from "../errors.ts";
 
 // JSON within messages between nodes. Mostly it is the error of a request that one node has forwarded to another, such
@@ -23,9 +23,7 @@ export function parseError(bytes: Uint8Array): KvError {
 
 /** @throws DecodeError */
 export function parseJson(bytes: Uint8Array): unknown {
-  try {
-    return JSON.parse(utf8Text(bytes) ?? "");
-  } catch {
-    throw new DecodeError("invalid JSON");
-  }
+  const json = jsonOf(bytes);
+  if (json === undefined) throw new DecodeError("invalid JSON");
+  return json;
 }

@@ -1,7 +1,7 @@
-import { copyBytes, utf8, utf8Text } from "../encoding/bytes.ts";
+import { copyBytes, utf8 } from "../encoding/bytes.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../encoding/codec.ts";
 import { crc32 } from "../encoding/hash.ts";
-import { fieldsOf } from "../encoding/json-fields.ts";
+import { fieldsOf, jsonOf } from "../encoding/json-fields.ts";
 import { KvError } from "../errors.ts";
 import { NO_TIMESTAMP } from "../hlc.ts";
 import { parseJson } from "./error.ts";
@@ -38,12 +38,7 @@ export function encodeSiteRequest(request: SiteRequest): Uint8Array {
 
 /** @throws KvError `request-invalid` */
 export function decodeSiteRequest(bytes: Uint8Array): SiteRequest {
-  let fields: ReadonlyMap<string, unknown> | undefined;
-  try {
-    fields = fieldsOf(JSON.parse(utf8Text(bytes) ?? ""));
-  } catch {
-    // Reported below.
-  }
+  const fields = fieldsOf(jsonOf(bytes));
   const [format, kind, after] = ["format", "kind", "after"].map((name) => fields?.get(name));
   const known = KINDS.find((each) => each === kind);
   if (

@@ -1,4 +1,4 @@
-import { utf8Text } from "../../../core/encoding/bytes.ts";
+import { jsonOf } from "../../../core/encoding/json-fields.ts";
 import { hasCode, KvError, messageOf } from "../../../core/errors.ts";
 import type { BucketName, NodeId } from "../../../core/ids.ts";
 import { EMPTY_INSTEAD_ADVICE } from "../../../core/layout/bucket-change.ts";
@@ -131,10 +131,7 @@ async function queryMember(peer: NodeId, modules: PurgeQueryModules): Promise<Pu
   } as const;
   const response = await requestPeer(requested, modules);
   if (response.kind !== "ok") return { upTo: 0, activity: reasonText(response.reason) };
-  try {
-    // Not validated further: the peer is authenticated.
-    return JSON.parse(utf8Text(response.value) ?? "") as PurgeState;
-  } catch {
-    return { upTo: 0, activity: reasonText("damaged-answer") };
-  }
+  // Not validated further: the peer is authenticated.
+  const state = jsonOf(response.value) as PurgeState | undefined;
+  return state ?? { upTo: 0, activity: reasonText("damaged-answer") };
 }

@@ -1,4 +1,4 @@
-import { utf8Text } from "../../../core/encoding/bytes.ts";
+import { jsonOf } from "../../../core/encoding/json-fields.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import type { PeerRequest } from "../../../core/messages/request.ts";
@@ -47,12 +47,9 @@ export function queryMembers<T>(
       { clock, clusterConfig, transport },
     );
     if (response.kind !== "ok") return missing(peer, `it ${reasonText(response.reason)}`);
-    try {
-      // Not validated further: the peer is authenticated.
-      return JSON.parse(utf8Text(response.value) ?? "") as T;
-    } catch {
-      return missing(peer, "its response is not valid JSON");
-    }
+    // Not validated further: the peer is authenticated.
+    const json = jsonOf(response.value) as T | undefined;
+    return json === undefined ? missing(peer, "its response is not valid JSON") : json;
   };
   return Promise.all(clusterConfig().layout.members.map(({ id }) => query(id)));
 }

@@ -1,7 +1,7 @@
 import { DEFAULT_BUCKET } from "../../../core/buckets/bucket.ts";
-import { fromBase64, fromBase64url, utf8Text } from "../../../core/encoding/bytes.ts";
+import { fromBase64, fromBase64url } from "../../../core/encoding/bytes.ts";
 import { hash64 } from "../../../core/encoding/hash.ts";
-import { fieldsOf } from "../../../core/encoding/json-fields.ts";
+import { fieldsOf, jsonOf } from "../../../core/encoding/json-fields.ts";
 import { hasMoreJsonParts } from "../../../core/encoding/json-parts.ts";
 import { KvError, excerpt } from "../../../core/errors.ts";
 import {
@@ -95,12 +95,8 @@ export function itemsOf(
   // A part takes at least one byte, so a short body need not be scanned.
   if (body.length > JSON_PARTS_MAX && hasMoreJsonParts(body, JSON_PARTS_MAX))
     throw new KvError("batch-too-large", `${tooMany}, or more fields than they can have`);
-  let json: unknown;
-  try {
-    json = JSON.parse(utf8Text(body) ?? "");
-  } catch {
-    throw new KvError("request-invalid", "the body is not JSON");
-  }
+  const json = jsonOf(body);
+  if (json === undefined) throw new KvError("request-invalid", "the body is not JSON");
   const fields = fieldsOf(json);
   const items: unknown = fields?.get(field);
   if (!Array.isArray(items) || fields?.size !== 1)

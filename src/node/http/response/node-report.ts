@@ -1,5 +1,6 @@
+import { jsonOf } from "../../../core/encoding/json-fields.ts";
 import { KvError } from "../../../core/errors.ts";
-import { utf8, utf8Text } from "../../../core/encoding/bytes.ts";
+import { utf8 } from "../../../core/encoding/bytes.ts";
 import type { ReportBytes } from "../../../core/messages/report.ts";
 import type { NodeView, PeerReport, ProcessView } from "../../../ports/node-view.ts";
 import type { Traffic } from "../../io/traffic/traffic-log.ts";
@@ -75,10 +76,8 @@ export function peerReport(received: PeerReport): NodeReport {
   const { node } = received;
   const silent = { node, status: null, traffic: null };
   if (!("report" in received)) return { ...silent, state: received.state, reason: received.reason };
-  try {
-    // Not validated: the peer is authenticated, and fields from later releases are passed on to the console.
-    return { ...(JSON.parse(utf8Text(received.report) ?? "") as NodeReport), node };
-  } catch {
-    return { ...silent, state: "not-ready", reason: "the node's status report is not valid JSON" };
-  }
+  // Not validated: the peer is authenticated, and fields from later releases are passed on to the console.
+  const report = jsonOf(received.report) as NodeReport | undefined;
+  if (report !== undefined) return { ...report, node };
+  return { ...silent, state: "not-ready", reason: "the node's status report is not valid JSON" };
 }

@@ -1,5 +1,4 @@
-import { utf8Text } from "../../../core/encoding/bytes.ts";
-import { fieldsOf, textIn } from "../../../core/encoding/json-fields.ts";
+import { fieldsOf, jsonOf, textIn } from "../../../core/encoding/json-fields.ts";
 import { messageOf } from "../../../core/errors.ts";
 import { LOST_SITE_DOC } from "../../../core/mirror/obstacles.ts";
 import { tlsFailureOf } from "../../../core/tls-failure.ts";
@@ -13,7 +12,7 @@ const CAUSE_LENGTH_MAX = 300;
 export function responseCause(status: number, body: Uint8Array, hasToken: boolean): string {
   if (status >= 300 && status < 400)
     return `HTTP ${status}; redirects are not followed, so use the final URL`;
-  const fields = problemFields(body);
+  const fields = fieldsOf(jsonOf(body));
   const [code, detail] = ["code", "detail"].map((name) => fields && textIn(fields, name));
   if (code === undefined || detail === undefined)
     return `HTTP ${status}, not a response of the Quorate API; check that the URL leads to the peer's client port`;
@@ -64,12 +63,4 @@ export function errorCause(error: unknown): string {
   const failure = error instanceof Error ? tlsFailureOf(error) : undefined;
   if (failure?.kind !== "untrusted") return failure?.detail ?? messageOf(error);
   return `the peer's certificate is not trusted (check --mirror-ca and the host name): ${failure.detail}`;
-}
-
-function problemFields(body: Uint8Array): ReadonlyMap<string, unknown> | undefined {
-  try {
-    return fieldsOf(JSON.parse(utf8Text(body) ?? ""));
-  } catch {
-    return undefined;
-  }
 }

@@ -1,4 +1,4 @@
-import { utf8Text } from "../../../core/encoding/bytes.ts";
+import { jsonOf } from "../../../core/encoding/json-fields.ts";
 import type { HlcTimestamp } from "../../../core/hlc.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
@@ -142,10 +142,6 @@ function runIdOf({ directoryId, startEpoch }: DirectoryState): string {
 }
 
 function stateOf(json: Uint8Array): DirectoryState | undefined {
-  try {
-    const state: unknown = JSON.parse(utf8Text(json) ?? "");
-    return isDirectoryState(state) ? state : undefined;
-  } catch {
-    return undefined;
-  }
+  const state = jsonOf(json);
+  return isDirectoryState(state) ? state : undefined;
 }

@@ -1,4 +1,4 @@
-import { utf8Text } from "../../../core/encoding/bytes.ts";
+import { jsonOf } from "../../../core/encoding/json-fields.ts";
 import type { BucketName, NodeId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
@@ -75,12 +75,7 @@ async function requestSizes(
     { clock, clusterConfig, transport },
   );
   if (response.kind !== "ok") return [];
-  try {
-    const sizes: unknown = JSON.parse(utf8Text(response.value) ?? "");
-    return Array.isArray(sizes)
-      ? sizes.map((bytes: unknown) => (typeof bytes === "number" ? bytes : null))
-      : [];
-  } catch {
-    return [];
-  }
+  const sizes = jsonOf(response.value);
+  if (!Array.isArray(sizes)) return [];
+  return sizes.map((bytes: unknown) => (typeof bytes === "number" ? bytes : null));
 }

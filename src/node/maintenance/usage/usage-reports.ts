@@ -1,4 +1,5 @@
-import { utf8, utf8Text } from "../../../core/encoding/bytes.ts";
+import { jsonOf } from "../../../core/encoding/json-fields.ts";
+import { utf8 } from "../../../core/encoding/bytes.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import type { ReportBytes } from "../../../core/messages/report.ts";
@@ -101,11 +102,9 @@ export class UsageReports {
       { clock, clusterConfig, transport: membership.transport },
     );
     if (response.kind !== "ok") return { reason: `it ${reasonText(response.reason)}` };
-    try {
-      // Not validated further: the peer is authenticated.
-      return { delayMs: 0, ...(JSON.parse(utf8Text(response.value) ?? "") as Partial<CountState>) };
-    } catch {
-      return { reason: "its response is not valid JSON" };
-    }
+    // Not validated further: the peer is authenticated.
+    const state = jsonOf(response.value) as Partial<CountState> | undefined;
+    if (state === undefined) return { reason: "its response is not valid JSON" };
+    return { delayMs: 0, ...state };
   }
 }
