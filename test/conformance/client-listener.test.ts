@@ -1,6 +1,7 @@
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
 import process from "node:process";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { ClientListener } from "../../src/node/http/client-listener.ts";
 import { closeServer, listen } from "../../src/node/io/listen.ts";
@@ -60,6 +61,21 @@ test("a listener that is in use accepts 32 connections per turn of the event loo
     expect(result.perTurnMax).toBe(32);
   });
   expect([...greeted]).toEqual([100]);
+});
+
+test("connections count as backlogged only if they fill a turn", async () => {
+  const { awaitCopies, burst, listener } = await openListener();
+  await awaitCopies();
+  const backloggedOf = async (count: number): Promise<number> => {
+    await nextTurn();
+    const before = listener.accepts;
+    await burst(count);
+    await nextTurn();
+    expect(listener.accepts.all - before.all).toBe(count);
+    return listener.accepts.backlogged - before.backlogged;
+  };
+  expect(await backloggedOf(20)).toBe(0);
+  await eventually(async () => expect(await backloggedOf(100)).toBe(96));
 });
 
 test("the limit of 40 connections holds for all descriptors together", async () => {

@@ -6,6 +6,7 @@ import type { ClientBytes } from "./request/client-bytes.ts";
 import type { HotKeyCounts } from "../io/debug/hot-keys.ts";
 import { closeServer, listen } from "../io/listen.ts";
 import { copySocket } from "../io/socket-copies.ts";
+import type { Accepts } from "./overload/overload-detector.ts";
 import type { RelayAddress } from "./relay.ts";
 import type { SharedArrival } from "./request/send-times.ts";
 
@@ -66,6 +67,8 @@ export class ClientListener {
   #copying: Promise<void> | undefined;
   #servedHere = 0;
   #accepted = 0;
+  #acceptedInTurn = 0;
+  #backlogged = 0;
   #copyAt = COPY_AFTER_CONNECTIONS.first;
 
   constructor(connectionsMax: number, modules: ClientListenerModules) {
@@ -79,6 +82,10 @@ export class ClientListener {
     const bound = this.#first.address();
     if (bound === null || typeof bound === "string") return undefined;
     return { host: bound.address, port: bound.port };
+  }
+
+  get accepts(): Accepts {
+    return { all: this.#accepted, backlogged: this.#backlogged };
   }
 
   /** @throws KvError `address-in-use`, `option-invalid` */
@@ -101,6 +108,8 @@ export class ClientListener {
   #accept(socket: Socket): void {
     const { arrival, serve, telemetry, workers } = this.#modules;
     this.#accepted += 1;
+    this.#acceptedInTurn += 1;
+    if (this.#acceptedInTurn === 1) setImmediate(this.#endTurn, this.#copies.length);
     if (this.#accepted === this.#copyAt) this.#copying = this.#addCopies();
     if (this.#servedHere + (workers?.connections ?? 0) >= this.#connectionsMax) {
       socket.destroy();
@@ -112,6 +121,12 @@ export class ClientListener {
     if (workers !== undefined) socket.resume();
     serve(socket);
   }
+
+  /** A copy that has only just arrived accepts nothing, so a turn counts as full without one descriptor. */
+  readonly #endTurn = (copies: number): void => {
+    if (this.#acceptedInTurn >= copies) this.#backlogged += this.#acceptedInTurn;
+    this.#acceptedInTurn = 0;
+  };
 
   async #addCopies(): Promise<void> {
     try {

@@ -140,6 +140,7 @@ export class HttpApi {
     const { requestTimeoutMaxMs } = options;
     this.#shedder = new LoadShedder(options, {
       ...modules,
+      accepts: () => this.#listener.accepts,
       connections: () => this.#connections.size,
       isAfterPause: (now) => this.#sendTimes.isAfterPause(now),
       utilisation: watchUtilisation(),

@@ -7,7 +7,7 @@ import type { FinishedRequest, LimitOptions } from "./adaptive-limit.ts";
 import { KeyContention, type KeySlots } from "./key-contention.ts";
 import { Lane, type Claim } from "./lane.ts";
 import { NewConnections, type Handshake } from "./new-connections.ts";
-import { OverloadDetector } from "./overload-detector.ts";
+import { OverloadDetector, type Accepts } from "./overload-detector.ts";
 
 /** Each kind has a lane, because their latencies differ, and a crowd of one kind must not hold up the others. */
 const LANES = {
@@ -67,6 +67,7 @@ interface LoadShedderModules extends BaseModules {
   readonly utilisation: () => number;
   /** How many client connections are open. */
   readonly connections: () => number;
+  readonly accepts?: () => Accepts;
   readonly isAfterPause?: (now: Instant) => boolean;
 }
 
@@ -315,7 +316,8 @@ export class LoadShedder {
     const delayMs = Math.max(...[this.#connections, ...lanes].map((one) => one.delayMs(now)));
     const connections = this.#modules.connections() + this.#connections.queued;
     const isAfterPause = this.#modules.isAfterPause?.(now) === true;
-    this.#detector.update({ at: now, connections, delayMs, isAfterPause });
+    const accepts = this.#modules.accepts?.() ?? { all: 0, backlogged: 0 };
+    this.#detector.update({ accepts, at: now, connections, delayMs, isAfterPause });
     const { isOverloaded, present: requests } = this.#detector;
     if (isOverloaded && !wasOverloaded)
       log.warn({ requests }, "the node is overloaded, and refuses some requests with 429");

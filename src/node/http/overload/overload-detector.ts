@@ -9,16 +9,18 @@ const EXCESS_SHARE = 0.1;
 const STANDING_MS = 50;
 /** The delay at which a growing backlog is overload. */
 const OVERLOAD_DELAY_MS = 1_000;
-/** The same if no caller comes back for more, because the requests may then be one burst. */
+/** The same if the requests may be one burst: no caller comes back for more, or all have connected at once. */
 const BURST_DELAY_MS = 5_000;
 /**
  * A caller opens a connection for each request that finds none free. Thousands of those keep both sides too busy to
  * recover, so a flood of them is judged sooner than the delay could show it.
- *
- * The kernel queues 512 connections, and further ones come back a second later. So callers that all connect at once add
- * fewer than this without a break, or else add them in fewer steps.
  */
 const FLOOD = { connectionsMin: 600, withinMs: 950, stepsMin: 6 };
+/**
+ * Callers that all connect at once leave the kernel's queue over seconds, and so look like a surge. But nearly all of
+ * them have waited there, whereas the connections of a moderate surge mostly find that queue empty.
+ */
+const CROWD_BACKLOGGED_SHARE = 0.9;
 /** The overload is over after this long without a refusal. */
 const CALM_MS = 2_000;
 /**
@@ -35,10 +37,18 @@ const MILD_REFUSED_SHARE = 0.2;
 /** A process whose pauses follow each other for longer than this is not frozen, but short of CPU time. */
 const PAUSES_MS_MAX = 6_000;
 
+/** The connections that the process has accepted so far. */
+export interface Accepts {
+  readonly all: number;
+  /** Those of turns that could accept no more, which may have waited in the kernel's queue. */
+  readonly backlogged: number;
+}
+
 /** The state of the process at an update. */
 interface Reading {
   readonly at: Instant;
   readonly connections: number;
+  readonly accepts: Accepts;
   /** What has piled up while the process was frozen is still arriving. */
   readonly isAfterPause: boolean;
   /** How long the oldest queued request or handshake has waited. */
@@ -163,8 +173,14 @@ export class OverloadDetector {
   }
 
   #mayBeBurst(now: Instant): boolean {
-    return now - this.#returnedAt > OVERLOAD_DELAY_MS;
+    return now - this.#returnedAt > OVERLOAD_DELAY_MS || isCrowd(this.#readings);
   }
+}
+
+function isCrowd(readings: readonly Reading[]): boolean {
+  const added = (count: keyof Accepts): number =>
+    (readings.at(-1)?.accepts[count] ?? 0) - (readings[0]?.accepts[count] ?? 0);
+  return added("backlogged") > CROWD_BACKLOGGED_SHARE * added("all");
 }
 
 function isFlood(readings: readonly Reading[]): boolean {

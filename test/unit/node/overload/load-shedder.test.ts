@@ -61,6 +61,12 @@ describe("callers that do not wait for each other", () => {
     expect(resultsOf(await node.run(node.openLoop(4_000, 0.8)))).toContain("refused");
   });
 
+  test("are refused although they keep the kernel's queue full", async () => {
+    const node = Object.assign(new ModelNode({ perSecond: 200 }), { isBacklogged: true });
+    const calls = await node.run(node.openLoop(2_000, 10, { patienceMs: 3_000 }));
+    expect(succeeded(calls, 6, 10).length).toBeGreaterThan(0.9 * 200 * 4);
+  });
+
   test("fail neither another user's writes, nor reads and renewals", async () => {
     const node = new ModelNode({ perSecond: 200 });
     const [noisy, ...others] = await node.run(
@@ -94,6 +100,19 @@ describe("slow is not refused", () => {
         ({ endedAt, startedAt = 0 }) => endedAt - startedAt,
       );
       expect(Math.max(...runMs)).toBeLessThan(400);
+    },
+  );
+
+  test.each([500, 1_500])(
+    "3,000 waiting callers that connect at once, of which the node accepts %i a second",
+    async (perSecond) => {
+      const node = Object.assign(new ModelNode({ perSecond: 1_000 }), { isBacklogged: true });
+      const groups: Promise<Call[]>[] = [];
+      for (let accepted = 0; accepted < 3_000; accepted += 30) {
+        groups.push(node.closedLoop(30, 8));
+        await node.time.advance(30_000 / perSecond);
+      }
+      expect(resultsOf((await node.run(Promise.all(groups))).flat())).toEqual(["ok"]);
     },
   );
 

@@ -34,6 +34,9 @@ export class ModelNode {
   readonly telemetry = new RecordingTelemetry();
   readonly shedder: LoadShedder;
   isAfterPause = false;
+  /** New connections come out of the kernel's queue, as fast as the node accepts them. */
+  isBacklogged = false;
+  readonly #accepts = { all: 0, backlogged: 0 };
   readonly #clock = this.time.clock();
   readonly #costMs: number;
   readonly #latencyMs: number;
@@ -50,6 +53,7 @@ export class ModelNode {
       {
         clock: this.#clock,
         telemetry: this.telemetry,
+        accepts: () => ({ ...this.#accepts }),
         connections: () => this.#connections,
         isAfterPause: () => this.isAfterPause,
         utilisation: () => Number(this.#freeAt > this.#clock.now()),
@@ -77,6 +81,8 @@ export class ModelNode {
     if (reusesConnection) this.#freeConnections -= 1;
     else {
       this.#connections += 1;
+      this.#accepts.all += 1;
+      this.#accepts.backlogged += Number(this.isBacklogged);
       this.shedder.accepted();
     }
     const requester = {
