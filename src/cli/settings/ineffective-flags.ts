@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { flagOf } from "../../core/config/config.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { GlobalFlags } from "./global-flags.ts";
 import { chainOf } from "./apply.ts";
@@ -67,8 +68,4 @@ function typedFlags(command: Command, flags: readonly string[]): string {
     .filter((flag) => command.getOptionValueSourceWithGlobals(flag) === "cli")
     .map(flagOf)
     .join(", ");
-}
-
-function flagOf(name: string): string {
-  return `--${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
 }

@@ -75,9 +75,7 @@ export async function queryStatuses(
   signal: AbortSignal,
 ): Promise<readonly ClusterStatus[]> {
   const options = { timeoutMs: POLL_TIMEOUT_MS, signal };
-  const reports = await Promise.all(
-    endpoints.map((endpoint) => examine(client, endpoint, options)),
-  );
+  const reports = await Promise.all(endpoints.map((one) => examine(client, one, options)));
   return reports.flatMap(({ status }) => status ?? []);
 }
 

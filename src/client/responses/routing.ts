@@ -1,4 +1,4 @@
-import { fieldsOf, jsonOf } from "../../core/encoding/json-fields.ts";
+import { fieldsOf, isText, jsonOf } from "../../core/encoding/json-fields.ts";
 import type { NodeRoutes } from "../../core/node-routes.ts";
 import {
   isJsonObject,
@@ -88,10 +88,6 @@ function objectsIn(json: unknown): readonly JsonObject[] {
 
 function isListOf<T>(json: unknown, isItem: (item: unknown) => item is T): json is readonly T[] {
   return Array.isArray(json) && json.every((item) => isItem(item));
-}
-
-function isText(json: unknown): json is string {
-  return typeof json === "string";
 }
 
 function isInteger(json: unknown): json is number {

@@ -202,7 +202,7 @@ export type Config = {
 export const OPTION_NAMES = Object.keys(OPTIONS) as readonly OptionName[];
 
 /** `peerListen` → `--peer-listen` */
-export function flagOf(name: OptionName): string {
+export function flagOf(name: string): string {
   return `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
 }
 

@@ -20,3 +20,11 @@ export function textIn(fields: ReadonlyMap<string, unknown>, name: string): stri
   const value = fields.get(name);
   return typeof value === "string" ? value : undefined;
 }
+
+export function isText(json: unknown): json is string {
+  return typeof json === "string";
+}
+
+export function isCount(json: unknown): json is number {
+  return Number.isSafeInteger(json) && Number(json) >= 0;
+}

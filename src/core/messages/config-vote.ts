@@ -1,4 +1,4 @@
-import { fieldsOf, textIn } from "../encoding/json-fields.ts";
+import { fieldsOf, isCount, textIn } from "../encoding/json-fields.ts";
 import { isNodeId, type NodeId } from "../ids.ts";
 
 // The messages of single-decree Paxos, by which the voters of one cluster configuration decide the next one
@@ -121,8 +121,4 @@ export function parseBallot(json: unknown): ConfigBallot | undefined {
   const [round, run, by] = ["round", "run", "by"].map((name) => fields?.get(name));
   const isBallot = isCount(round) && isCount(run) && typeof by === "string" && isNodeId(by);
   return isBallot ? { round, run, by } : undefined;
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && Number(value) >= 0;
 }

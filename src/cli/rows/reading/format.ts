@@ -1,3 +1,4 @@
+import { jsonOf } from "../../../core/encoding/json-fields.ts";
 import { beginsWithConsulKey } from "./consul.ts";
 import type { Peeked } from "./peeked.ts";
 import { delimiterOf } from "./table.ts";
@@ -34,7 +35,7 @@ function layoutIn(head: string, isAll: boolean): Format | undefined {
   if (head[begin] !== "{") return tableOrLines(first, isAll ? others : others.slice(0, -1), isAll);
   const etcd = ETCD.exec(head)?.[0].length;
   if (etcd !== undefined) return { kind: "etcd", before: etcd };
-  if (isJson(first)) return { kind: "lines" };
+  if (jsonOf(Buffer.from(first)) !== undefined) return { kind: "lines" };
   // The second line of a multi-line object never begins with another object.
   const next = others.find((line) => line.trim() !== "");
   if (next === undefined) return isAll ? { kind: "lines" } : undefined;
@@ -54,14 +55,5 @@ function tableOrLines(
 }
 
 function isRow(line: string): boolean {
-  return /^\s*\{.*"key(?:64)?"/.test(line) && isJson(line);
-}
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
+  return /^\s*\{.*"key(?:64)?"/.test(line) && jsonOf(Buffer.from(line)) !== undefined;
 }

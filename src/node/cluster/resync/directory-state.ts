@@ -1,3 +1,4 @@
+import { isCount } from "../../../core/encoding/json-fields.ts";
 import type { RememberedDirectory } from "../../../core/messages/heartbeat.ts";
 
 const DIRECTORY_ID = /^[0-9a-f]{16}$/;
@@ -16,10 +17,6 @@ export function isDirectoryState(value: unknown): value is RememberedDirectory {
     isCount(fields.get("position")) &&
     isIds(fields.get("succeeded"))
   );
-}
-
-function isCount(value: unknown): boolean {
-  return typeof value === "number" && Number.isSafeInteger(value) && value >= 0;
 }
 
 /** Validates `succeeded`, the ids of the replaced directories. Earlier releases did not store this field. */

@@ -1,4 +1,4 @@
-import { fieldsOf } from "../../../core/encoding/json-fields.ts";
+import { fieldsOf, isText } from "../../../core/encoding/json-fields.ts";
 import type { DirectoryProgress } from "../../../core/resync/directory-history.ts";
 import type { StorageWrite } from "../../../ports/storage.ts";
 import { damagedEntry, metaKey, encodeMeta, decodeMeta } from "../../replica/store/meta.ts";
@@ -131,10 +131,6 @@ function isProgress(value: unknown): boolean {
   const isRun = (run: unknown): boolean =>
     ["epoch", "position"].every((name) => Number.isSafeInteger(fieldsOf(run)?.get(name)));
   return isDirectoryState(value) && isArrayOf(fieldsOf(value)?.get("runs"), isRun);
-}
-
-function isText(value: unknown): boolean {
-  return typeof value === "string";
 }
 
 function isArrayOf(value: unknown, isItem: (item: unknown) => boolean): boolean {

@@ -1,3 +1,5 @@
+import { isText } from "../../../core/encoding/json-fields.ts";
+
 type Fields = { readonly [name: string]: unknown };
 
 /** Reads and validates the fields of one JSON object, and keeps the first error and all missing fields. */
@@ -179,8 +181,4 @@ function isObject(value: unknown): value is Fields {
 
 function isInteger(value: unknown): value is number {
   return Number.isSafeInteger(value);
-}
-
-function isText(value: unknown): value is string {
-  return typeof value === "string";
 }
