@@ -49,7 +49,7 @@ export async function nightly(options: NightlyOptions): Promise<boolean> {
   const jobs = options.jobs ?? availableParallelism();
   mkdirSync(out, { recursive: true });
   const begun = now();
-  const chunks = chunksOf(options);
+  const chunks = chunksOf(options, jobs);
   const reports: ChunkReport[] = [];
   const worker = async (): Promise<void> => {
     for (
@@ -116,10 +116,12 @@ function writeResults(out: string, result: NightlyResult, passed: boolean): void
   console.log(text);
 }
 
-function chunksOf({ from, seeds }: NightlyOptions): Chunk[] {
+function chunksOf({ from, seeds }: NightlyOptions, jobs: number): Chunk[] {
+  // A small campaign uses all jobs too.
+  const size = Math.min(CHUNK_SEEDS, Math.ceil(seeds / jobs));
   const chunks: Chunk[] = [];
-  for (let done = 0; done < seeds; done += CHUNK_SEEDS) {
-    chunks.push({ from: from + done, seeds: Math.min(CHUNK_SEEDS, seeds - done) });
+  for (let done = 0; done < seeds; done += size) {
+    chunks.push({ from: from + done, seeds: Math.min(size, seeds - done) });
   }
   return chunks;
 }
