@@ -9,7 +9,7 @@ import { belowMinimums } from "../states/minimum-counts.ts";
 import { CAMPAIGN_FLAGS, SIM_MAIN } from "./sim-process.ts";
 
 /** Seeds per process: few enough that a crash loses little, and enough for the JIT to warm up. */
-const CHUNK_SEEDS = 500;
+const CHUNK_SEEDS_MAX = 500;
 /** A worker that reports no progress for this long is considered hung. */
 const SILENCE_MS_MAX = 3_600_000;
 /** How long an interrupted worker has to write its report. */
@@ -118,7 +118,7 @@ function writeResults(out: string, result: NightlyResult, passed: boolean): void
 
 function chunksOf({ from, seeds }: NightlyOptions, jobs: number): Chunk[] {
   // A small campaign uses all jobs too.
-  const size = Math.min(CHUNK_SEEDS, Math.ceil(seeds / jobs));
+  const size = Math.min(CHUNK_SEEDS_MAX, Math.ceil(seeds / jobs));
   const chunks: Chunk[] = [];
   for (let done = 0; done < seeds; done += size) {
     chunks.push({ from: from + done, seeds: Math.min(size, seeds - done) });
