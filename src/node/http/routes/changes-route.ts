@@ -24,17 +24,8 @@ export async function handleChanges(exchange: Exchange, modules: RouteModules): 
   const isStream = request.headers.accept?.toLowerCase().includes(STREAM_TYPE) === true;
   const parameters = parseQuery(query, isStream ? "stream" : "changes");
   const { prefix = EMPTY_BYTES, since, limit = LIST_LIMIT_MAX, values: withValues } = parameters;
-  const requested = {
-    requestId,
-    traceparent,
-    span,
-    user,
-    bucket,
-    prefix,
-    since,
-    limit,
-    withValues,
-  };
+  const traced = { requestId, traceparent, span, user };
+  const requested = { ...traced, bucket, prefix, since, limit, withValues };
   if (isStream) return streamChanges(exchange, requested, modules);
   exchange.access.charge(1);
   const { operations, requestTimeoutMaxMs } = modules;

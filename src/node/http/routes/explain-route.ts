@@ -38,15 +38,8 @@ export async function explainKey(
   if (explain === "placement") return respondJson(exchange, placement);
   const { requestId, traceparent, span, user } = exchange;
   exchange.timing.begin("quorum");
-  const explained = await operations.explain({
-    requestId,
-    traceparent,
-    span,
-    user,
-    bucket,
-    key,
-    timeoutMs,
-  });
+  const traced = { requestId, traceparent, span, user };
+  const explained = await operations.explain({ ...traced, bucket, key, timeoutMs });
   respondJson(exchange, { ...placement, ...explanationJson(explained) });
 }
 
