@@ -115,7 +115,9 @@ export class OverloadDetector {
 
   update(reading: Reading): void {
     const { at: now } = reading;
-    this.#readings = [...this.#readings.filter(({ at }) => now - at <= FLOOD.withinMs), reading];
+    // The previous reading always stays, so that a crowd is still recognised after a stall.
+    const recent = this.#readings.findIndex(({ at }) => now - at <= FLOOD.withinMs);
+    this.#readings = [...this.#readings.slice(recent), reading];
     const isBehind = now - this.#sampledAt >= SAMPLE_MS && this.#endSample(reading);
     const isFlooded = isFlood(this.#readings) && !this.#mayBeBurst(now);
     if (!this.#isCatchingUp(reading) && (isBehind || isFlooded || this.#failsTrial(reading))) {

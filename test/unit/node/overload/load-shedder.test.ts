@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { OverloadDetector } from "../../../../src/node/http/overload/overload-detector.ts";
 import { ModelNode, type Call } from "./model-node.ts";
 
 const resultsOf = (calls: readonly Call[]) => [...new Set(calls.map(({ result }) => result))];
@@ -115,6 +116,19 @@ describe("slow is not refused", () => {
       expect(resultsOf((await node.run(Promise.all(groups))).flat())).toEqual(["ok"]);
     },
   );
+
+  test("waiting callers that connect at once, if the process stalls for a second meanwhile", () => {
+    const detector = new OverloadDetector();
+    const times = Array.from({ length: 30 }, (_, nth) => nth * 100 + (nth < 20 ? 0 : 1_000));
+    const overloadedAt = times.filter((at, nth) => {
+      for (let caller = 0; caller < 100; caller++) detector.arrived({ reusesConnection: true });
+      const connections = 100 * (nth + 1);
+      const accepts = { all: connections, backlogged: connections };
+      detector.update({ accepts, at, connections, delayMs: at, isAfterPause: false });
+      return detector.isOverloaded;
+    });
+    expect(overloadedAt).toEqual([]);
+  });
 
   test("a burst of 10,000 calls whose connections open over 3 s", async () => {
     const node = new ModelNode({ perSecond: 1_000 });
