@@ -10,6 +10,9 @@ import type { Accepts } from "./overload/overload-detector.ts";
 import type { RelayAddress } from "./relay.ts";
 import type { SharedArrival } from "./request/send-times.ts";
 
+/** A worker does not listen, so it learns from the member whether its connections have waited in the kernel. */
+export type Handover = SharedArrival & { readonly accepts?: Accepts };
+
 /**
  * A member's worker processes, as its client port uses them. With `--workers`, the member accepts client connections
  * and hands each to a worker, so that the node uses more than one core. `workers/worker-pool.ts` implements this.
@@ -23,7 +26,7 @@ export interface Workers {
   readonly connections: number;
   start(owner: { readonly relay: RelayAddress; readonly clientBytes: ClientBytes }): void;
   /** @returns false if no worker is available */
-  handOver(socket: Socket, arrival: SharedArrival): boolean;
+  handOver(socket: Socket, arrival: Handover): boolean;
   /** Brings the member's metrics up to date with the workers'. */
   collectMetrics(): Promise<void>;
   /** Starts to count requests per key. @returns a function that ends the count, and gives each worker's result */
@@ -115,7 +118,7 @@ export class ClientListener {
       socket.destroy();
       return telemetry.metrics.refused.with("clientConnectionsMax").add();
     }
-    if (workers?.handOver(socket, arrival()) === true) return;
+    if (workers?.handOver(socket, { ...arrival(), accepts: this.accepts }) === true) return;
     this.#servedHere += 1;
     socket.once("close", () => (this.#servedHere -= 1));
     if (workers !== undefined) socket.resume();

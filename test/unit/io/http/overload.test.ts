@@ -1,7 +1,12 @@
 // That the routes pass the load shedder. Its rules are tested on virtual time, in test/unit/node/overload.
 import { expect, onTestFinished, test, vi } from "vitest";
+import { ClientListener, type Workers } from "../../../../src/node/http/client-listener.ts";
 import { LoadShedder } from "../../../../src/node/http/overload/load-shedder.ts";
+import { OverloadDetector } from "../../../../src/node/http/overload/overload-detector.ts";
+import { SendTimes } from "../../../../src/node/http/request/send-times.ts";
+import { systemClock } from "../../../../src/node/io/system-clock.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { eventually } from "../../../support/eventually.ts";
 import { problemOf, startApi } from "./api.ts";
 
 const KEY = "/v1/kv/default/k";
@@ -64,3 +69,25 @@ test.each(["/livez", "/readyz", "/metrics", "/v1/cluster"])(
     expect((await send(path)).status).toBe(200);
   },
 );
+
+test("a worker judges its load by the connections that the member has accepted", async () => {
+  const update = vi.spyOn(OverloadDetector.prototype, "update");
+  onTestFinished(() => update.mockRestore());
+  const worker = await startApi({});
+  const handOver: Workers["handOver"] = (socket, arrival) => {
+    worker.adopt(socket.resume(), arrival);
+    return true;
+  };
+  const member = new ClientListener(10, {
+    telemetry: new RecordingTelemetry(),
+    workers: { connections: 0, handOver } as Workers,
+    arrival: () => new SendTimes(systemClock).share(),
+    serve: () => expect.unreachable(),
+  });
+  await member.listen({ host: "127.0.0.1", port: 0 });
+  onTestFinished(() => member.close());
+  await fetch(`http://127.0.0.1:${member.address?.port}${KEY}`, {
+    headers: { connection: "close" },
+  });
+  await eventually(() => expect(update.mock.lastCall?.[0].accepts.all).toBe(1));
+});
