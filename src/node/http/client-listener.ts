@@ -10,9 +10,6 @@ import type { Accepts } from "./overload/overload-detector.ts";
 import type { RelayAddress } from "./relay.ts";
 import type { SharedArrival } from "./request/send-times.ts";
 
-/** A worker does not listen, so it learns from the member whether its connections have waited in the kernel. */
-export type Handover = SharedArrival & { readonly accepts?: Accepts };
-
 /**
  * A member's worker processes, as its client port uses them. With `--workers`, the member accepts client connections
  * and hands each to a worker, so that the node uses more than one core. `workers/worker-pool.ts` implements this.
@@ -26,7 +23,7 @@ export interface Workers {
   readonly connections: number;
   start(owner: { readonly relay: RelayAddress; readonly clientBytes: ClientBytes }): void;
   /** @returns false if no worker is available */
-  handOver(socket: Socket, arrival: Handover): boolean;
+  handOver(socket: Socket, arrival: SharedArrival): boolean;
   /** Brings the member's metrics up to date with the workers'. */
   collectMetrics(): Promise<void>;
   /** Starts to count requests per key. @returns a function that ends the count, and gives each worker's result */
@@ -49,6 +46,7 @@ interface ClientListenerModules {
 }
 
 const ACCEPTS_PER_TURN = 32;
+const HANDOVER_BACKLOG_MS = 50;
 /** A node that is hardly used needs no copies. After a failure, it tries again at `factor` times as many connections. */
 const COPY_AFTER_CONNECTIONS = { first: 32, factor: 8 };
 
@@ -91,6 +89,12 @@ export class ClientListener {
     return { all: this.#accepted, backlogged: this.#backlogged };
   }
 
+  /** A worker's connections queue in its channel from the member, and not in the kernel. */
+  countAdopted(waitedMs: number): void {
+    this.#accepted += 1;
+    if (waitedMs >= HANDOVER_BACKLOG_MS) this.#backlogged += 1;
+  }
+
   /** @throws KvError `address-in-use`, `option-invalid` */
   listen(address: Address): Promise<void> {
     return listen(this.#first, address);
@@ -118,7 +122,7 @@ export class ClientListener {
       socket.destroy();
       return telemetry.metrics.refused.with("clientConnectionsMax").add();
     }
-    if (workers?.handOver(socket, { ...arrival(), accepts: this.accepts }) === true) return;
+    if (workers?.handOver(socket, arrival()) === true) return;
     this.#servedHere += 1;
     socket.once("close", () => (this.#servedHere -= 1));
     if (workers !== undefined) socket.resume();

@@ -39,8 +39,8 @@ import { originForm } from "./request/target.ts";
 import { LoadShedder } from "./overload/load-shedder.ts";
 import { ParseErrors } from "./parse-errors.ts";
 import { UserRates } from "./access/user-rates.ts";
-import { SendTimes } from "./request/send-times.ts";
-import { ClientListener, type Handover, type Workers } from "./client-listener.ts";
+import { SendTimes, type SharedArrival } from "./request/send-times.ts";
+import { ClientListener, type Workers } from "./client-listener.ts";
 import { openRelayServer, RelayClient, type RelayAddress } from "./relay.ts";
 import { arrivalOf, RELAYED_CLIENTS } from "./request/relayed-client.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -132,7 +132,6 @@ export class HttpApi {
   readonly #queuedResponses = new WeakMap<Duplex, number>();
   /** Connections whose client certificate was rejected, with the reason. */
   readonly #certificateRejections = new WeakMap<Duplex, string>();
-  #lastHandover: Handover | undefined;
   #draining = false;
   #requestCount = 0;
 
@@ -141,7 +140,7 @@ export class HttpApi {
     const { requestTimeoutMaxMs } = options;
     this.#shedder = new LoadShedder(options, {
       ...modules,
-      accepts: () => this.#lastHandover?.accepts ?? this.#listener.accepts,
+      accepts: () => this.#listener.accepts,
       connections: () => this.#connections.size,
       isAfterPause: (now) => this.#sendTimes.isAfterPause(now),
       utilisation: watchUtilisation(),
@@ -583,10 +582,9 @@ export class HttpApi {
   }
 
   /** Serves a connection that the member has accepted. */
-  adopt(socket: Socket, arrival: Handover): void {
+  adopt(socket: Socket, arrival: SharedArrival): void {
     if (this.#draining) return void socket.destroy();
-    this.#lastHandover = arrival;
-    this.#sendTimes.inherit(arrival);
+    this.#listener.countAdopted(this.#sendTimes.inherit(arrival));
     this.#server.emit("connection", Object.assign(socket, { allowHalfOpen: true }));
   }
 

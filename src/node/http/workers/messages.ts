@@ -6,7 +6,7 @@ import type { Config } from "../../../core/config/config.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { HotKeyCounts } from "../../io/debug/hot-keys.ts";
 import type { RelayAddress } from "../relay.ts";
-import type { Handover } from "../client-listener.ts";
+import type { SharedArrival } from "../request/send-times.ts";
 import type { SeriesValues } from "../../io/telemetry.ts";
 
 // The IPC messages between a member and its workers, the child processes that serve its client connections
@@ -29,7 +29,7 @@ export interface WorkerStart {
 
 export type WorkerRequest =
   /** Sent with the socket. */
-  | { readonly kind: "connection"; readonly arrival: Handover }
+  | { readonly kind: "connection"; readonly arrival: SharedArrival }
   /** Close this many connections after their next response, so that their clients reconnect to another worker. */
   | { readonly kind: "shed"; readonly count: number }
   /** A new version of one of `WorkerStart.files`. */

@@ -8,8 +8,9 @@ import type { ProfileKind } from "../../../ports/debug.ts";
 import type { HeldBytes } from "../request/client-bytes.ts";
 import type { HotKeyCounts } from "../../io/debug/hot-keys.ts";
 import type { AppliedFiles } from "../../io/files/watched-files.ts";
-import type { Handover, Workers } from "../client-listener.ts";
+import type { Workers } from "../client-listener.ts";
 import type { RelayAddress } from "../relay.ts";
+import type { SharedArrival } from "../request/send-times.ts";
 import type { SystemTelemetry } from "../../io/telemetry.ts";
 import { WorkerProcess } from "./worker-process.ts";
 
@@ -183,7 +184,7 @@ export class WorkerPool implements Workers {
   }
 
   /** The worker with the fewest connections gets it. Equal ones take turns. @returns false if none is available */
-  handOver(socket: Socket, arrival: Handover): boolean {
+  handOver(socket: Socket, arrival: SharedArrival): boolean {
     const available = this.#available;
     const fewest = Math.min(...available.map(({ connections }) => connections));
     const candidates = available.filter(({ connections }) => connections === fewest);

@@ -3,7 +3,7 @@ import type { Socket } from "node:net";
 import process from "node:process";
 import type { NodeId } from "../../../core/ids.ts";
 import { METRICS, type MetricName } from "../../../ports/metrics.ts";
-import type { Handover } from "../client-listener.ts";
+import type { SharedArrival } from "../request/send-times.ts";
 import type { HeldBytes } from "../request/client-bytes.ts";
 import { nodeProgram } from "../../io/node-program.ts";
 import { addedUsage, NO_USAGE, type ProcessUsage } from "../../io/process-metrics.ts";
@@ -121,7 +121,7 @@ export class WorkerProcess {
   }
 
   /** Passes on a connection from which nothing has been read. `arrival` tells the worker when it arrived. */
-  handOver(socket: Socket, arrival: Handover): void {
+  handOver(socket: Socket, arrival: SharedArrival): void {
     this.connections += 1;
     // With a server, Node.js would track the socket across processes, and closing the server would wait for the worker.
     Object.assign(socket, { server: null });

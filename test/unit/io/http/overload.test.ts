@@ -1,6 +1,7 @@
 // That the routes pass the load shedder. Its rules are tested on virtual time, in test/unit/node/overload.
+import { once } from "node:events";
+import { createServer, type AddressInfo } from "node:net";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { ClientListener, type Workers } from "../../../../src/node/http/client-listener.ts";
 import { LoadShedder } from "../../../../src/node/http/overload/load-shedder.ts";
 import { OverloadDetector } from "../../../../src/node/http/overload/overload-detector.ts";
 import { SendTimes } from "../../../../src/node/http/request/send-times.ts";
@@ -70,24 +71,21 @@ test.each(["/livez", "/readyz", "/metrics", "/v1/cluster"])(
   },
 );
 
-test("a worker judges its load by the connections that the member has accepted", async () => {
+test("in a worker, a connection that has waited for its handover counts as backlogged", async () => {
   const update = vi.spyOn(OverloadDetector.prototype, "update");
   onTestFinished(() => update.mockRestore());
   const worker = await startApi({});
-  const handOver: Workers["handOver"] = (socket, arrival) => {
-    worker.adopt(socket.resume(), arrival);
-    return true;
-  };
-  const member = new ClientListener(10, {
-    telemetry: new RecordingTelemetry(),
-    workers: { connections: 0, handOver } as Workers,
-    arrival: () => new SendTimes(systemClock).share(),
-    serve: () => expect.unreachable(),
+  // The first seems to come from the future, so that a slow machine cannot make it late.
+  const waitsMs = [-60_000, 100];
+  const member = createServer((socket) => {
+    const arrival = new SendTimes(systemClock).share();
+    worker.adopt(socket, { ...arrival, sharedAtMs: arrival.sharedAtMs - (waitsMs.shift() ?? 0) });
   });
-  await member.listen({ host: "127.0.0.1", port: 0 });
-  onTestFinished(() => member.close());
-  await fetch(`http://127.0.0.1:${member.address?.port}${KEY}`, {
-    headers: { connection: "close" },
-  });
-  await eventually(() => expect(update.mock.lastCall?.[0].accepts.all).toBe(1));
+  await once(member.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => void member.close());
+  const url = `http://127.0.0.1:${(member.address() as AddressInfo).port}${KEY}`;
+  while (waitsMs.length > 0) await fetch(url, { headers: { connection: "close" } });
+  await eventually(() =>
+    expect(update.mock.lastCall?.[0].accepts).toEqual({ all: 2, backlogged: 1 }),
+  );
 });
