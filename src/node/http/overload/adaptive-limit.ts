@@ -34,6 +34,7 @@ export interface Usage {
 const FAST_SHARE_MIN = 0.1;
 const DISTANCE_FACTOR_MAX = 4;
 const IDLE_UTILISATION = 0.15;
+const SATURATED_UTILISATION = 0.95;
 /** A process with time to spare tolerates more delay, which may only mean that a near replica has failed. */
 const SPARE = { utilisationMax: 0.5, extraDelayMs: 200 };
 
@@ -105,6 +106,10 @@ export class AdaptiveLimit {
       const factor = Math.min(0.9, Math.max(0.5, this.targetMs / this.#latencyMs));
       this.#keys = Math.max(min, Math.floor(this.#keys * factor));
       this.#loweredAt = now;
+    } else if (!hasQueued && served === 0 && peak > 0 && utilisation >= SATURATED_UTILISATION) {
+      // By the time that these requests prove to be slow, the process would have started more than can end in time.
+      this.#keys = Math.max(min, Math.min(this.#keys, peak));
+      this.#progressAt = undefined;
     } else if (!hasQueued) {
       // An unused limit is not known to be safe. Distant replicas need a higher one for the same throughput.
       const resting =

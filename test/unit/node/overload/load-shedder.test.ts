@@ -183,6 +183,15 @@ describe("slow is not refused", () => {
   });
 });
 
+test("a saturated process starts no more requests than the minimum while none ends", async () => {
+  const node = new ModelNode({ perSecond: 1_000 });
+  node.stall(1_000);
+  const calls = await node.run(node.openLoop(200, 0.9));
+  expect(resultsOf(calls)).toEqual(["ok"]);
+  // The limit of 32 still rises slowly, in case the running requests are only blocked.
+  expect(calls.filter(({ startedAt = 0 }) => startedAt < 500).length).toBeLessThanOrEqual(64);
+});
+
 test("a client's timeout includes its wait, and a request does not start without time to finish", async () => {
   const node = new ModelNode({ perSecond: 500 });
   const calls = await node.run(
