@@ -106,9 +106,9 @@ export class AdaptiveLimit {
       const factor = Math.min(0.9, Math.max(0.5, this.targetMs / this.#latencyMs));
       this.#keys = Math.max(min, Math.floor(this.#keys * factor));
       this.#loweredAt = now;
-    } else if (!hasQueued && served === 0 && peak > 0 && utilisation >= SATURATED_UTILISATION) {
+    } else if (!hasQueued && served === 0 && peak >= min && utilisation >= SATURATED_UTILISATION) {
       // By the time that these requests prove to be slow, the process would have started more than can end in time.
-      this.#keys = Math.max(min, Math.min(this.#keys, peak));
+      this.#keys = peak + Math.ceil(min / 4); // They may only be blocked, so others get a few places.
       this.#progressAt = undefined;
     } else if (!hasQueued) {
       // An unused limit is not known to be safe. Distant replicas need a higher one for the same throughput.

@@ -183,13 +183,21 @@ describe("slow is not refused", () => {
   });
 });
 
-test("a saturated process starts no more requests than the minimum while none ends", async () => {
+test("a saturated process starts few more requests while none ends", async () => {
   const node = new ModelNode({ perSecond: 1_000 });
   node.stall(1_000);
   const calls = await node.run(node.openLoop(200, 0.9));
   expect(resultsOf(calls)).toEqual(["ok"]);
-  // The limit of 32 still rises slowly, in case the running requests are only blocked.
-  expect(calls.filter(({ startedAt = 0 }) => startedAt < 500).length).toBeLessThanOrEqual(64);
+  expect(calls.filter(({ startedAt = 0 }) => startedAt < 500).length).toBeLessThan(80);
+});
+
+test("a saturated process starts a write at once beside 40 that wait for locks", async () => {
+  const node = new ModelNode({ perSecond: 1_000 });
+  node.stall(1_000);
+  for (let nth = 0; nth < 40; nth++) void node.call({ blockedMs: 5_000 });
+  await node.time.advance(350);
+  const { sentAt, startedAt } = await node.run(node.call());
+  expect(startedAt).toBe(sentAt);
 });
 
 test("a client's timeout includes its wait, and a request does not start without time to finish", async () => {
