@@ -1,4 +1,6 @@
-import { link, readFile, rm, writeFile } from "node:fs/promises";
+import { randomUUID } from "node:crypto";
+import { linkSync } from "node:fs";
+import { readFile, rm, writeFile } from "node:fs/promises";
 import process from "node:process";
 import { KvError } from "../../core/errors.ts";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
@@ -12,10 +14,7 @@ interface Holder {
   readonly serves: string;
 }
 
-/**
- * Files of locks that this process holds. Any other lock with this process's id is that of a crashed process which
- * happened to have the same id.
- */
+/** The lock files of this process. Any other lock with its id was left by a crashed process that had the same id. */
 const OWNED_LOCKS = new Set<string>();
 
 /** Held by the one `kv dev` that runs on a directory. The lock of a crashed one is taken over. */
@@ -29,13 +28,13 @@ export class DevLock {
   /** @throws KvError `directory-in-use`, naming the holder. */
   static async acquire(file: string, serves: string): Promise<DevLock> {
     const holder: Holder = { pid: process.pid, command: commandOf(process.pid) ?? "", serves };
-    const draft = `${file}.${process.pid}`;
+    const draft = `${file}.${randomUUID()}`;
     await writeFile(draft, `${JSON.stringify(holder)}\n`).catch((error: unknown) => {
       throw fileError("write", draft, error);
     });
     try {
       // A hard link appears atomically with its content, so no reader sees a partly written lock.
-      while (!(await linked(draft, file))) {
+      while (!linked(draft, file)) {
         const other = await holderOf(file);
         if (other !== undefined && isAlive(other, file)) {
           throw new KvError(
@@ -69,9 +68,10 @@ function isAlive({ pid, command }: Holder, file: string): boolean {
   return pid === process.pid ? OWNED_LOCKS.has(file) : commandOf(pid) === command;
 }
 
-async function linked(from: string, to: string): Promise<boolean> {
+/** Synchronous, so that no other caller finds the lock before it is in `OWNED_LOCKS`. */
+function linked(from: string, to: string): boolean {
   try {
-    await link(from, to);
+    linkSync(from, to);
     return true;
   } catch (error) {
     if (hasErrno(error, "EEXIST")) return false;
