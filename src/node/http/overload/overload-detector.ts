@@ -40,7 +40,7 @@ const PAUSES_MS_MAX = 6_000;
 /** The connections that the process has accepted so far. */
 export interface Accepts {
   readonly all: number;
-  /** Those of turns that could accept no more, which may have waited in the kernel's queue. */
+  /** Those that may have waited: in the kernel, because their turn could accept no more, or for their worker. */
   readonly backlogged: number;
 }
 
@@ -115,7 +115,7 @@ export class OverloadDetector {
 
   update(reading: Reading): void {
     const { at: now } = reading;
-    // The previous reading always stays, so that a crowd is still recognised after a stall.
+    // After a stall none is recent. The index -1 then keeps the last one, so that a crowd is still recognised.
     const recent = this.#readings.findIndex(({ at }) => now - at <= FLOOD.withinMs);
     this.#readings = [...this.#readings.slice(recent), reading];
     const isBehind = now - this.#sampledAt >= SAMPLE_MS && this.#endSample(reading);
