@@ -51,7 +51,25 @@ export interface StoreModules extends BaseModules {
   readonly onStorageError: (error: unknown) => void;
 }
 
-interface StoreParts {
+type StoreParts = Omit<Store, "close" | `put${string}` | "renewActor" | "start">;
+
+/** The parts that read and write records. */
+export type StoreRecords = Pick<
+  StoreParts,
+  "cache" | "changeLog" | "commits" | "quarantine" | "storage" | "stored"
+>;
+
+/**
+ * Opens the node's data directory, and connects the parts that read and write it. All writes of records go through
+ * `commits`, and reads through `cache` and `stored`. The other parts keep what is derived from the records, such as the
+ * Merkle trees and the change log, or describe the directory itself.
+ *
+ * The actor is this node's identity in version vectors. A node may use an actor only while its disk has every version
+ * that the actor wrote, or its next version would seem to supersede the missing ones. Otherwise it takes a new actor.
+ *
+ * An upgrade is finalised (`isFinal`) once it can no longer be rolled back. Only then are new disk formats written.
+ */
+export class Store {
   readonly storage: ValueSeparatingStorage;
   /** The data directory's identity, format and actor. */
   readonly directory: Directory;
@@ -74,40 +92,6 @@ interface StoreParts {
   readonly leases: LeaseTimers;
   readonly trees: TreeStore;
   /** The cluster configuration was found on disk. If not, it may have been lost, and the node must ask its peers. */
-  readonly hadConfig: boolean;
-}
-
-/** The parts that read and write records. */
-export type StoreRecords = Pick<
-  StoreParts,
-  "cache" | "changeLog" | "commits" | "quarantine" | "storage" | "stored"
->;
-
-/**
- * Opens the node's data directory, and connects the parts that read and write it. All writes of records go through
- * `commits`, and reads through `cache` and `stored`. The other parts keep what is derived from the records, such as the
- * Merkle trees and the change log, or describe the directory itself.
- *
- * The actor is this node's identity in version vectors. A node may use an actor only while its disk has every version
- * that the actor wrote, or its next version would seem to supersede the missing ones. Otherwise it takes a new actor.
- *
- * An upgrade is finalised (`isFinal`) once it can no longer be rolled back. Only then are new disk formats written.
- */
-export class Store implements StoreParts {
-  readonly storage: ValueSeparatingStorage;
-  readonly directory: Directory;
-  readonly cache: RecordCache;
-  readonly quarantine: Quarantine;
-  readonly stored: StoredRecords;
-  readonly space: SpaceWatch;
-  readonly watermark: GcWatermark;
-  readonly changeLog: ChangeLog;
-  readonly commits: CommitQueue;
-  readonly history: WriteHistory;
-  readonly intents: OpenIntents;
-  readonly intentLog: IntentLog;
-  readonly leases: LeaseTimers;
-  readonly trees: TreeStore;
   readonly hadConfig: boolean;
 
   private constructor(parts: StoreParts) {
