@@ -89,7 +89,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   peerInFlightMax: "maximum requests in flight to one peer; more fail immediately",
   peerConnectTimeoutMs: "timeout for connecting to a peer, including the handshake",
   peerSilenceMs:
-    "close the connection to a peer that has requests pending, other than long polls, and sends nothing for this long",
+    "close the connection to a peer that has requests pending, other than long polls, and sends nothing for this long; three times as long while this node lacks CPU time",
   heartbeatEveryMs: "interval between heartbeats to a peer, with jitter",
   restAfterMs:
     "time without requests or changes after which a member enters idle mode and sends fewer heartbeats",

@@ -353,6 +353,24 @@ describe("peer connections", () => {
     ]);
   });
 
+  test.each([
+    { lateMs: 0, silenceMs: 1_000 },
+    { lateMs: 450, silenceMs: 3_000 },
+  ])(
+    "a node that has stalled for $lateMs ms disconnects a silent peer after $silenceMs ms",
+    async ({ lateMs, silenceMs }) => {
+      const { members, member1 } = await twoMembers();
+      await using stuck = await openFakePeer({ serve: (socket) => socket.resume() });
+      await using dialler = await openPeer(member1, withMemberAddress(members, N2, stuck.address));
+      await untilConnected(dialler.transport, N2);
+      const replies = sendRequest(dialler.transport, N2, "hello");
+      skipTicks(lateMs);
+      await until("the request fails", () => replies.length > 0);
+      const reason = `no response for ${silenceMs} ms with requests in flight`;
+      expect(JSON.stringify(dialler.telemetry.lines)).toContain(reason);
+    },
+  );
+
   test("requests beyond peerQueueBytesMax fail as not-sent and are counted", async () => {
     const { members, member1 } = await twoMembers();
     await using stuck = await openFakePeer({ serve: (socket) => socket.pause() });

@@ -36,6 +36,8 @@ const FALLBACK_AFTER_MS = 200;
 const LOGGED_REASONS_MAX = 16;
 /** The sweep for silence and deadlines runs this often within `peerSilenceMs`. */
 const SWEEPS_PER_SILENCE = 4;
+/** A node whose sweep is late is short of CPU time, and so probably is its peer. A disconnect would fail their work. */
+const STARVED = { lateShare: 0.5, forMs: 5_000, silenceFactor: 3 };
 
 export interface ReachablePeer {
   readonly id: NodeId;
@@ -91,6 +93,7 @@ export class PeerLink {
   /** Since when the peer has sent nothing although requests other than long polls are in flight. */
   #silentSince: Instant | undefined;
   #sweepArmedAt: Instant = 0;
+  #starvedUntil: Instant = -Infinity;
   #sweepTimer: Timer | undefined;
   #redialTimer: Timer | undefined;
   #redialDelayMs: number;
@@ -398,10 +401,12 @@ export class PeerLink {
     const now = this.#modules.clock.now();
     // A sweep that is a whole interval late means that this node was paused. Responses may be unread in the socket, so
     // nothing is timed out.
-    const wasPaused = now - this.#sweepArmedAt > 2 * everyMs;
-    if (wasPaused) return;
-    if (this.#silentSince !== undefined && now - this.#silentSince > peerSilenceMs) {
-      this.#connection?.destroy(`no response for ${peerSilenceMs} ms with requests in flight`);
+    const lateMs = now - this.#sweepArmedAt - everyMs;
+    if (lateMs > STARVED.lateShare * everyMs) this.#starvedUntil = now + STARVED.forMs;
+    if (lateMs > everyMs) return;
+    const silenceMs = peerSilenceMs * (now < this.#starvedUntil ? STARVED.silenceFactor : 1);
+    if (this.#silentSince !== undefined && now - this.#silentSince > silenceMs) {
+      this.#connection?.destroy(`no response for ${silenceMs} ms with requests in flight`);
       return;
     }
     for (const [correlation, request] of this.#inFlight.entries()) {
