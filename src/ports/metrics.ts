@@ -46,7 +46,7 @@ export const METRICS = {
   shedRequests: {
     kind: "counter",
     name: "kv_shed_requests_total",
-    help: "Client requests and TLS handshakes refused because the node was overloaded",
+    help: "Client requests and new connections refused because the node was overloaded",
     labels: ["kind"],
   },
   saturated: {

@@ -4,12 +4,18 @@ import process from "node:process";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { ClientListener } from "../../src/node/http/client-listener.ts";
+import { SendTimes } from "../../src/node/http/request/send-times.ts";
 import { closeServer, listen } from "../../src/node/io/listen.ts";
+import type { RawConnection } from "../../src/node/io/raw-connections.ts";
+import { systemClock } from "../../src/node/io/system-clock.ts";
 import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 
-async function openListener(connectionsMax = 1_000) {
+async function openListener(
+  connectionsMax = 1_000,
+  queue = (connection: RawConnection): void => connection.begin(),
+) {
   const [port = 0] = await freePorts(1);
   const address = { host: "127.0.0.1", port };
   const telemetry = new RecordingTelemetry();
@@ -24,8 +30,8 @@ async function openListener(connectionsMax = 1_000) {
     socket.once("close", () => served.delete(socket)).write("hello");
     socket.resume();
   };
-  const arrival = () => expect.unreachable();
-  const modules = { arrival, serve, telemetry, workers: undefined };
+  const arrival = () => new SendTimes(systemClock).share();
+  const modules = { arrival, queue, serve, telemetry, workers: undefined };
   const listener = new ClientListener(connectionsMax, modules);
   await listener.listen(address);
   onTestFinished(() => listener.close());
@@ -85,6 +91,38 @@ test("the limit of 40 connections holds for all descriptors together", async () 
   const before = refused();
   expect((await burst(100)).greeted).toBe(40);
   expect(refused() - before).toBe(60);
+});
+
+test("a queued connection counts towards the limit until it is reset, and can begin later", async () => {
+  const queued: RawConnection[] = [];
+  const { address, listener } = await openListener(2, (one) => void queued.push(one));
+  /** Resolves with the greeting, or the code of the error. */
+  const open = (): Promise<unknown> =>
+    new Promise((resolve) => {
+      const client = connect(address);
+      client.once("error", (error) => resolve("code" in error && error.code));
+      client.once("close", () => resolve("closed"));
+      client.once("data", (data) => {
+        client.destroy();
+        resolve(String(data));
+      });
+    });
+  const enqueue = async () => {
+    const [end, count] = [open(), queued.length];
+    await eventually(() => expect(queued).toHaveLength(count + 1));
+    return { end, connection: queued[count] };
+  };
+  const [first, second] = [await enqueue(), await enqueue()];
+  expect(first.connection?.address()).toBe("127.0.0.1");
+  expect(await open()).toBe("closed");
+  first.connection?.reset();
+  expect(await first.end).toBe("ECONNRESET");
+  const third = await enqueue();
+  second.connection?.begin();
+  expect(await second.end).toBe("hello");
+  await listener.close();
+  third.connection?.begin();
+  expect(await third.end).toBe("ECONNRESET");
 });
 
 test.each(["while", "after"])("closing frees the port %s the copies are made", async (when) => {

@@ -5,6 +5,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ClientBytes } from "./request/client-bytes.ts";
 import type { HotKeyCounts } from "../io/debug/hot-keys.ts";
 import { closeServer, listen } from "../io/listen.ts";
+import { interceptConnections, type RawConnection } from "../io/raw-connections.ts";
 import { copySocket } from "../io/socket-copies.ts";
 import type { Accepts } from "./overload/overload-detector.ts";
 import type { RelayAddress } from "./relay.ts";
@@ -41,8 +42,10 @@ interface ClientListenerModules {
   readonly telemetry: Telemetry;
   readonly workers: Workers | undefined;
   readonly arrival: () => SharedArrival;
+  /** Decides when a connection that no worker can take begins. */
+  readonly queue: (connection: RawConnection) => void;
   /** Serves the connection in this process. */
-  readonly serve: (socket: Socket) => void;
+  readonly serve: (socket: Socket, arrival: SharedArrival) => void;
 }
 
 const ACCEPTS_PER_TURN = 32;
@@ -66,7 +69,8 @@ export class ClientListener {
   readonly #copies: Server[] = [];
   readonly #closing = new AbortController();
   #copying: Promise<void> | undefined;
-  #servedHere = 0;
+  /** The connections that are queued or served in this process. */
+  #held = 0;
   #accepted = 0;
   #acceptedInTurn = 0;
   #backlogged = 0;
@@ -109,24 +113,43 @@ export class ClientListener {
   #createServer(): Server {
     const hasWorkers = this.#modules.workers !== undefined;
     const options = { pauseOnConnect: hasWorkers, allowHalfOpen: hasWorkers, noDelay: true };
-    return createServer(options, (socket) => this.#accept(socket));
+    const server = createServer(options);
+    return server.once("listening", () =>
+      interceptConnections(server, (connection) => this.#accept(server, connection)),
+    );
   }
 
-  #accept(socket: Socket): void {
-    const { arrival, serve, telemetry, workers } = this.#modules;
+  #accept(server: Server, connection: RawConnection & { close(): void }): void {
+    const { queue, telemetry, workers } = this.#modules;
     this.#accepted += 1;
     this.#acceptedInTurn += 1;
     if (this.#acceptedInTurn === 1) setImmediate(this.#endTurn, this.#copies.length);
     if (this.#accepted === this.#copyAt) this.#copying = this.#addCopies();
-    if (this.#servedHere + (workers?.connections ?? 0) >= this.#connectionsMax) {
-      socket.destroy();
+    if (this.#held + (workers?.connections ?? 0) >= this.#connectionsMax) {
+      connection.close();
       return telemetry.metrics.refused.with("clientConnectionsMax").add();
     }
-    if (workers?.handOver(socket, arrival()) === true) return;
-    this.#servedHere += 1;
-    socket.once("close", () => (this.#servedHere -= 1));
+    this.#held += 1;
+    const arrival = this.#modules.arrival();
+    const reset = (): void => {
+      this.#held -= 1;
+      connection.reset();
+    };
+    const begin = (): void => {
+      if (this.#closing.signal.aborted) return reset();
+      server.once("connection", (socket) => this.#serve(socket, arrival));
+      connection.begin();
+    };
+    if (workers?.isAvailable === true) begin();
+    else queue({ address: connection.address, begin, reset });
+  }
+
+  #serve(socket: Socket, arrival: SharedArrival): void {
+    const { serve, workers } = this.#modules;
+    if (workers?.handOver(socket, arrival) === true) return void (this.#held -= 1);
+    socket.once("close", () => (this.#held -= 1));
     if (workers !== undefined) socket.resume();
-    serve(socket);
+    serve(socket, arrival);
   }
 
   /** A copy that has only just arrived accepts nothing, so a turn counts as full without one descriptor. */

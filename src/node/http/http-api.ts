@@ -138,7 +138,8 @@ export class HttpApi {
   private constructor(options: HttpApiOptions, modules: HttpApiModules) {
     this.#options = options;
     const { requestTimeoutMaxMs } = options;
-    this.#shedder = new LoadShedder(options, {
+    const shedding = { requestTimeoutMaxMs, hasTls: modules.certificates !== undefined };
+    this.#shedder = new LoadShedder(shedding, {
       ...modules,
       accepts: () => this.#listener.accepts,
       connections: () => this.#connections.size,
@@ -174,7 +175,11 @@ export class HttpApi {
       telemetry: modules.telemetry,
       workers: modules.workers,
       arrival: () => this.#sendTimes.share(),
-      serve: (socket) => void this.#server.emit("connection", socket),
+      queue: (connection) => this.#shedder.queueConnection(connection),
+      serve: (socket, arrival) => {
+        this.#server.emit("connection", socket);
+        this.#sendTimes.connected(socket, arrival);
+      },
     });
     this.#relayToMember = modules.member && new RelayClient(modules.member.relay, this.#sendTimes);
     this.#handshakes = modules.certificates && new Handshakes(this.#server);
@@ -447,14 +452,8 @@ export class HttpApi {
     };
     const requestCert = tlsClients === "verified";
     const allowPlaintext = this.#allowPlaintext;
-    const schedule = (socket: Socket, begin: () => void): void =>
-      this.#shedder.queueHandshake({
-        address: socket.remoteAddress,
-        begin,
-        close: () => socket.resetAndDestroy(),
-      });
     return (
-      certificates?.createServer({ ...options, allowPlaintext, requestCert }, schedule) ??
+      certificates?.createServer({ ...options, allowPlaintext, requestCert }) ??
       createServer(options)
     );
   }
@@ -485,7 +484,6 @@ export class HttpApi {
   }
 
   #enforceLimits(): void {
-    this.#server.on("connection", () => this.#shedder.accepted());
     // By default node:http silently drops headers beyond a certain number. Here only their total size is bounded.
     this.#server.maxHeadersCount = 0;
     const { refused } = this.#modules.telemetry.metrics;
@@ -585,7 +583,12 @@ export class HttpApi {
   adopt(socket: Socket, arrival: SharedArrival): void {
     if (this.#draining) return void socket.destroy();
     this.#listener.countAdopted(this.#sendTimes.inherit(arrival));
-    this.#server.emit("connection", Object.assign(socket, { allowHalfOpen: true }));
+    // An error without a listener would end the process.
+    Object.assign(socket, { allowHalfOpen: true }).on("error", () => {});
+    const reset = (): void => void socket.destroy();
+    const begin = (): void =>
+      this.#draining || !socket.readable ? reset() : void this.#server.emit("connection", socket);
+    this.#shedder.queueConnection({ address: () => socket.remoteAddress, begin, reset });
   }
 
   /** Closes the next `count` connections that get a response. */

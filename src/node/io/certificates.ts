@@ -121,17 +121,13 @@ export class Certificates {
    * without a valid client certificate, so that the client can get an error message. The caller must check {@link
    * certificateRejection}.
    */
-  createServer(
-    { allowPlaintext, ...options }: CertifiedServerOptions,
-    schedule?: ScheduleHandshake,
-  ): Server {
+  createServer({ allowPlaintext, ...options }: CertifiedServerOptions): Server {
     const server = createServer({
       ...options,
       ...this.#credentials,
       handshakeTimeout: options.headersTimeout,
       rejectUnauthorized: false,
     });
-    if (schedule !== undefined) deferHandshakes(server, schedule);
     if (allowPlaintext) acceptPlaintext(server, { waitMs: options.headersTimeout });
     this.#servers.push(server);
     return server;
@@ -320,20 +316,6 @@ function acceptPlaintext(server: Server, { waitMs }: { readonly waitMs: number }
       else server.emit("secureConnection", socket);
       socket.off("error", giveUp);
     });
-  });
-}
-
-/** Decides when the handshake of a new connection begins. */
-type ScheduleHandshake = (socket: Socket, begin: () => void) => void;
-
-function deferHandshakes(server: Server, schedule: ScheduleHandshake): void {
-  const beginTls = takeHandshakeListener(server);
-  server.on("connection", (socket: Socket) => {
-    // An error without a listener would end the process.
-    socket.on("error", () => {});
-    // A flowing socket would discard the client's first message.
-    socket.pause();
-    schedule(socket, () => (socket.readable ? beginTls(socket) : void socket.destroy()));
   });
 }
 

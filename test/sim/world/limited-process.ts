@@ -35,7 +35,10 @@ export class LimitedProcess implements KeyOperations {
     this.#onRefused = onRefused;
     const utilisation = (): number => (clock.now() < this.#busyUntil + SERVICE_MS ? 1 : 0);
     const modules = { clock, telemetry, utilisation, connections: () => 0 };
-    this.#shedder = new LoadShedder({ requestTimeoutMaxMs: TIMEOUT_MS_MAX }, modules);
+    this.#shedder = new LoadShedder(
+      { hasTls: false, requestTimeoutMaxMs: TIMEOUT_MS_MAX },
+      modules,
+    );
   }
 
   readonly read: Operations["read"] = (request) =>

@@ -68,11 +68,6 @@ export class AdaptiveLimit {
     return this.#baselineMs + this.#toleratedMs;
   }
 
-  /** By how much the latest requests missed the target. */
-  get excessMs(): number {
-    return this.#latencyMs - this.targetMs;
-  }
-
   observe({ isServed, keys, startedAt, timeoutMs }: FinishedRequest, now: Instant): void {
     if (isServed) this.#progressAt = now;
     if (startedAt < this.#loweredAt) return;
@@ -97,8 +92,8 @@ export class AdaptiveLimit {
     this.#sample = emptySample();
     if (served > 0) {
       this.#latencyMs = totalMs / served;
-      if ((peak <= min && !isOverloaded) || fastestMs < this.#baselineMs)
-        this.#baselineMs = fastestMs;
+      const isUnloaded = peak <= min && !isOverloaded && utilisation < SATURATED_UTILISATION;
+      if (isUnloaded || fastestMs < this.#baselineMs) this.#baselineMs = fastestMs;
     }
     // With time to spare, timeouts come from locks or missing replicas, and a lower limit would only delay those errors.
     const judged = served + (hasSpareTime ? 0 : failedLate);

@@ -45,10 +45,6 @@ export class Lane {
     this.#window = new ByteBudget(this.limit.keys);
   }
 
-  get isUsed(): boolean {
-    return this.#usedUpdates >= USED_UPDATES_MIN;
-  }
-
   get queued(): number {
     return this.#waiters.size;
   }
@@ -72,7 +68,7 @@ export class Lane {
    * @param keysMax a further limit on the running and queued keys together
    */
   isFullFor(user: Tenant, { keysMax, waitMs }: { keysMax: number; waitMs: number }): boolean {
-    if (!this.isUsed) return false;
+    if (this.#usedUpdates < USED_UPDATES_MIN) return false;
     const { keys: limit } = this.limit;
     // Requests end in groups, so a shorter queue would leave the node without work.
     const max = Math.min(keysMax, limit + Math.max(limit / 2, this.#keysPerMs * waitMs));

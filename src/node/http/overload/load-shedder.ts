@@ -3,10 +3,11 @@ import { inDoubt } from "../../../core/in-doubt.ts";
 import type { Tenant } from "../../../core/limits/tenant-shares.ts";
 import type { BaseModules } from "../../../ports/base-modules.ts";
 import type { Instant, Timer } from "../../../ports/clock.ts";
+import type { RawConnection } from "../../io/raw-connections.ts";
 import type { FinishedRequest, LimitOptions } from "./adaptive-limit.ts";
 import { KeyContention, type KeySlots } from "./key-contention.ts";
 import { Lane, type Claim } from "./lane.ts";
-import { NewConnections, type Handshake } from "./new-connections.ts";
+import { NewConnections, type SheddingOptions } from "./new-connections.ts";
 import { OverloadDetector, type Accepts } from "./overload-detector.ts";
 
 /** Each kind has a lane, because their latencies differ, and a crowd of one kind must not hold up the others. */
@@ -19,7 +20,7 @@ const LANES = {
   release: { min: 32, initial: 128, targetDelayMs: 100 },
   list: { min: 32, initial: 256, targetDelayMs: 500 },
   "read-batch": { min: 768, initial: 2_048, targetDelayMs: 300 },
-  batch: { min: 768, initial: 1_024, targetDelayMs: 300 },
+  batch: { min: 256, initial: 512, targetDelayMs: 300 },
   transaction: { min: 48, initial: 96, targetDelayMs: 300 },
 } as const satisfies Record<string, LimitOptions>;
 
@@ -27,9 +28,9 @@ export type RequestKind = keyof typeof LANES;
 
 const UPDATE_MS = 100;
 /** A connection is read again only after its response, so this also limits how many requests the next turn parses. */
-const REFUSALS_PER_TURN = { usual: 64, whileLate: 32 };
-/** A request takes a dozen turns or more. If started ones are this late, refusals give way, so that they do not time out. */
-const LATE_MS = 300;
+const REFUSALS_PER_TURN = 64;
+/** What a turn may spend on refusals, and again on new connections. A started request needs a dozen turns to finish. */
+const TURN_SHARE_MS = 5;
 const NO_SLOTS: KeySlots = [];
 
 // Shared, because a stack trace costs more than the rest of a refusal.
@@ -40,8 +41,6 @@ const TIMED_OUT = refusal("timed out in the admission queue behind other request
 export interface Requester {
   readonly user: Tenant;
   readonly reusesConnection: boolean;
-  /** It may only have half-closed its connection. */
-  readonly hasClientClosed: boolean;
   readonly isAbandoned: boolean;
 }
 
@@ -56,10 +55,6 @@ export interface Work<T> {
   /** An earlier attempt may have been applied, so the outcome of a refusal is unknown. */
   readonly isRetry?: boolean;
   readonly onRefused: () => void;
-}
-
-interface LoadShedderOptions {
-  readonly requestTimeoutMaxMs: number;
 }
 
 interface LoadShedderModules extends BaseModules {
@@ -85,48 +80,33 @@ interface Finished extends Claim, FinishedRequest {
  * Invariant: a refused request never starts, so its outcome is `not-applied`.
  */
 export class LoadShedder {
-  readonly #options: LoadShedderOptions;
+  readonly #options: SheddingOptions;
   readonly #modules: LoadShedderModules;
   readonly #lanes = new Map<RequestKind, Lane>();
   /** For the requests with a hot key, which would otherwise take all places of their kind. */
   readonly #hotLanes = new Map<RequestKind, Lane>();
   readonly #contention = new KeyContention();
   readonly #detector = new OverloadDetector();
-  readonly #connections = new NewConnections(this.#detector);
+  readonly #connections: NewConnections;
   /** These keep their place until the end of a turn, which limits how many requests one turn starts. */
   #finished: Finished[] = [];
   readonly #refusals: ((error: KvError) => void)[] = [];
-  #refusalsPerTurn = REFUSALS_PER_TURN.usual;
   #isTurnEnding = false;
   #timer: Timer | undefined;
   #updatedAt: Instant = 0;
   #wasUsed = false;
 
-  constructor(options: LoadShedderOptions, modules: LoadShedderModules) {
+  constructor(options: SheddingOptions, modules: LoadShedderModules) {
     this.#options = options;
     this.#modules = modules;
+    this.#connections = new NewConnections(options, this.#detector);
     // Creates the series, so that the first overload shows as an increase.
-    for (const kind of [...Object.keys(LANES), "handshake"])
+    for (const kind of [...Object.keys(LANES), "connection"])
       modules.telemetry.metrics.shedRequests.with(kind).add(0);
   }
 
   /** @throws what `work.start` throws, or KvError `overloaded` */
   run<T>(requester: Requester, work: Work<T>): Promise<T> {
-    if (requester.reusesConnection || !this.#detector.isOverloaded)
-      return this.#admit(requester, work);
-    return this.#admitUnlessClosed(requester, work);
-  }
-
-  /** A new connection may have waited in the kernel until its caller gave up. The next turn reads that close. */
-  async #admitUnlessClosed<T>(requester: Requester, work: Work<T>): Promise<T> {
-    const { clock } = this.#modules;
-    await new Promise<void>((resolve) => clock.soon(() => clock.soon(resolve)));
-    if (!requester.hasClientClosed) return this.#admit(requester, work);
-    this.#detector.count("stale");
-    return this.#reject(work, OVERLOADED);
-  }
-
-  #admit<T>(requester: Requester, work: Work<T>): Promise<T> {
     const { kind, slots = NO_SLOTS } = work;
     if (this.isRefusing(kind, requester, slots)) return this.#reject(work, OVERLOADED);
     const now = this.#modules.clock.now();
@@ -168,20 +148,15 @@ export class LoadShedder {
     );
   }
 
-  /** Called for each new connection. */
-  accepted(): void {
-    this.#connections.accepted();
-  }
-
-  queueHandshake({ address, begin, close }: Handshake): void {
+  queueConnection({ address, begin, reset }: RawConnection): void {
     const { clock, telemetry } = this.#modules;
     const now = clock.now();
     const refuse = (): void => {
-      telemetry.metrics.shedRequests.with("handshake").add();
+      telemetry.metrics.shedRequests.with("connection").add();
       this.#detector.count("refused");
-      close();
+      reset();
     };
-    this.#connections.queue({ address, begin, close: refuse }, now);
+    this.#connections.queue({ address, begin, reset: refuse }, now);
     if (this.#timer === undefined) this.#startUpdates(now);
     this.#endTurnSoon();
   }
@@ -269,12 +244,27 @@ export class LoadShedder {
     this.#isTurnEnding = false;
     this.#finished = [];
     for (const one of finished) one.lane.limit.observe(one, now);
-    for (const respond of this.#refusals.splice(0, this.#refusalsPerTurn)) respond(OVERLOADED);
+    this.#repeat(REFUSALS_PER_TURN, () => {
+      const respond = this.#refusals.shift();
+      respond?.(OVERLOADED);
+      return respond !== undefined;
+    });
     for (const one of finished) one.lane.release(one);
-    this.#connections.served(finished.length);
-    const hasBegun = this.#connections.beginHandshake();
-    if (hasBegun || this.#refusals.length > 0) this.#endTurnSoon();
+    const beginsMax = this.#connections.endTurn(finished.length);
+    const isBehind = this.#refusals.length > 0;
+    const begun = this.#repeat(beginsMax, () => this.#connections.beginOne(isBehind));
+    if (begun > 0 || isBehind) this.#endTurnSoon();
   };
+
+  /** Calls `step` until it returns false, or has had its share of the turn. @returns how often it returned true */
+  #repeat(max: number, step: () => boolean): number {
+    const { clock } = this.#modules;
+    if (!step()) return 0;
+    const until = clock.now() + TURN_SHARE_MS;
+    let count = 1;
+    while (count < max && clock.now() < until && step()) count += 1;
+    return count;
+  }
 
   #startUpdates(now: Instant): void {
     this.#modules.utilisation();
@@ -299,9 +289,7 @@ export class LoadShedder {
       lane.evictQueuedBefore(now - (isOverloaded ? overdueMs : requestTimeoutMaxMs));
       lane.update({ elapsedMs, isOverloaded, now, utilisation });
     }
-    const isLate = lanes.some(({ isUsed, limit }) => isUsed && limit.excessMs > LATE_MS);
-    this.#refusalsPerTurn = REFUSALS_PER_TURN[isLate ? "whileLate" : "usual"];
-    this.#connections.update(now, requestTimeoutMaxMs, utilisation);
+    this.#connections.update(now, utilisation);
     telemetry.metrics.queuedRequests.with().set(lanes.reduce((sum, one) => sum + one.queued, 0));
     if (isOverloaded || this.#connections.delayMs(now) > 0) this.#endTurnSoon();
     // An idle node has no timer.

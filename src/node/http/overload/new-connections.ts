@@ -1,95 +1,109 @@
 import type { Instant } from "../../../ports/clock.ts";
+import type { RawConnection } from "../../io/raw-connections.ts";
 import type { OverloadDetector } from "./overload-detector.ts";
 
-export interface Handshake {
-  readonly address: string | undefined;
-  readonly begin: () => void;
-  readonly close: () => void;
+export interface SheddingOptions {
+  readonly hasTls: boolean;
+  readonly requestTimeoutMaxMs: number;
 }
 
+/** Beyond these limits, an overloaded process resets a connection. A prompt reset spares a TLS client its handshake too. */
+const OVERLOADED = { queuedMax: { plain: 1_024, tls: 16 }, waitMsMax: 2_000 };
 /** In overload, a handshake costs as much as several requests, and adds nothing to the throughput. */
-const HANDSHAKES = { perRequest: 0.02, perUpdate: 1, savedMax: 16, queuedMax: 16, waitMsMax: 500 };
+const HANDSHAKES = { perRequest: 0.02, perUpdate: 1, savedMax: 16 };
 /** A process with time to spare allows more, because its clients may never reuse a connection. */
 const SPARE = { utilisationMax: 0.5, handshakesPerUpdate: 6 };
 /** A host that connects this rarely, as a health probe does, may exceed `queuedMax`, and goes first. */
 const RARE = { max: 8, withinMs: 1_000 };
 /** So many new connections between two updates show that clients have more requests than connections. */
 const SHORTAGE_ACCEPTS_MIN = 4;
+/** After so many in one turn, more probably wait in the kernel, where a probe would be behind them. */
+const BACKLOG_ACCEPTS_MIN = 24;
 
-/** Counts new connections, and decides when their TLS handshakes begin. */
+/** The connections that the process has accepted, but does not read yet. They cost little more than a descriptor. */
 export class NewConnections {
+  readonly #options: SheddingOptions;
   readonly #detector: OverloadDetector;
   /** Oldest first. */
-  readonly #handshakes: (Handshake & { readonly since: Instant; readonly isRare: boolean })[] = [];
-  readonly #byAddress = new Map<Handshake["address"], number>();
+  readonly #queue: (RawConnection & { readonly since: Instant; readonly isRare: boolean })[] = [];
+  readonly #byAddress = new Map<string | undefined, number>();
   #countedFrom: Instant = -Infinity;
   #handshakeBudget = 0;
-  /** Since the last update, and in the interval before. */
-  #accepts = 0;
-  #previousAccepts = 0;
+  /** In this turn, since the last update, and in the interval before. */
+  readonly #accepts = { inTurn: 0, current: 0, previous: 0 };
 
-  constructor(detector: OverloadDetector) {
+  constructor(options: SheddingOptions, detector: OverloadDetector) {
+    this.#options = options;
     this.#detector = detector;
   }
 
   get queued(): number {
-    return this.#handshakes.length;
+    return this.#queue.length;
   }
 
-  accepted(): void {
-    this.#accepts += 1;
-  }
-
-  queue(handshake: Handshake, since: Instant): void {
+  queue(connection: RawConnection, since: Instant): void {
+    this.#accepts.inTurn += 1;
+    this.#accepts.current += 1;
     const { isOverloaded } = this.#detector;
-    const isRare = isOverloaded && this.#countFrom(handshake, since) <= RARE.max;
-    if (isOverloaded && !isRare && this.#handshakes.length >= HANDSHAKES.queuedMax)
-      return handshake.close();
-    this.#handshakes.push({ ...handshake, since, isRare });
+    const isRare = isOverloaded && this.#countFrom(connection.address(), since) <= RARE.max;
+    const queuedMax = OVERLOADED.queuedMax[this.#options.hasTls ? "tls" : "plain"];
+    if (isOverloaded && !isRare && this.#queue.length >= queuedMax) return connection.reset();
+    this.#queue.push({ ...connection, since, isRare });
     this.#detector.arrived({ reusesConnection: false });
   }
 
-  /** In overload the newest goes first, because its client is the likeliest to still need it. @returns whether one began */
-  beginHandshake(): boolean {
+  /** @returns how many connections may begin now. A handshake takes its time in later turns. */
+  endTurn(finishedRequests: number): number {
+    this.#earn(finishedRequests * HANDSHAKES.perRequest);
+    const isBacklogged = this.#accepts.inTurn >= BACKLOG_ACCEPTS_MIN;
+    this.#accepts.inTurn = 0;
+    return this.#options.hasTls || isBacklogged ? 1 : Infinity;
+  }
+
+  /**
+   * In overload the newest goes first, because its client is the likeliest to still need it.
+   * @param isOnlyRare the process cannot even refuse the requests of its open connections
+   * @returns whether one began
+   */
+  beginOne(isOnlyRare: boolean): boolean {
     const { isOverloaded } = this.#detector;
-    if (isOverloaded && this.#handshakeBudget < 1) return false;
-    const at = isOverloaded ? this.#handshakes.findLastIndex(({ isRare }) => isRare) : 0;
+    const isRationed = isOverloaded && this.#options.hasTls;
+    if (isRationed && this.#handshakeBudget < 1) return false;
     // Without a rare one, the index is -1, which is the newest.
-    const [handshake] = this.#handshakes.splice(at, 1);
-    if (handshake === undefined) return false;
-    if (isOverloaded) this.#handshakeBudget -= 1;
+    const at = isOverloaded ? this.#queue.findLastIndex(({ isRare }) => isRare) : 0;
+    if (isOnlyRare && at === -1) return false;
+    const [connection] = this.#queue.splice(at, 1);
+    if (connection === undefined) return false;
+    if (isRationed) this.#handshakeBudget -= 1;
     this.#detector.left();
-    handshake.begin();
+    connection.begin();
     return true;
   }
 
-  served(requests: number): void {
-    this.#earn(requests * HANDSHAKES.perRequest);
-  }
-
   delayMs(now: Instant): number {
-    return now - (this.#handshakes[0]?.since ?? now);
+    return now - (this.#queue[0]?.since ?? now);
   }
 
   /** Whether clients keep opening connections, because all that they have are in use. */
   get areScarce(): boolean {
-    return Math.max(this.#accepts, this.#previousAccepts) >= SHORTAGE_ACCEPTS_MIN;
+    return Math.max(this.#accepts.current, this.#accepts.previous) >= SHORTAGE_ACCEPTS_MIN;
   }
 
-  update(now: Instant, waitMsMax: number, utilisation: number): void {
+  update(now: Instant, utilisation: number): void {
     const hasSpareTime = utilisation < SPARE.utilisationMax;
     this.#earn(hasSpareTime ? SPARE.handshakesPerUpdate : HANDSHAKES.perUpdate);
-    this.#previousAccepts = this.#accepts;
-    this.#accepts = 0;
-    const limitMs = this.#detector.isOverloaded ? HANDSHAKES.waitMsMax : waitMsMax;
-    const overdue = this.#handshakes.findLastIndex(({ since }) => now - since > limitMs) + 1;
-    for (const { close } of this.#handshakes.splice(0, overdue)) {
+    this.#accepts.previous = this.#accepts.current;
+    this.#accepts.current = 0;
+    const { isOverloaded } = this.#detector;
+    const limitMs = isOverloaded ? OVERLOADED.waitMsMax : this.#options.requestTimeoutMaxMs;
+    const overdue = this.#queue.findLastIndex(({ since }) => now - since > limitMs) + 1;
+    for (const { reset } of this.#queue.splice(0, overdue)) {
       this.#detector.left();
-      close();
+      reset();
     }
   }
 
-  #countFrom({ address }: Handshake, now: Instant): number {
+  #countFrom(address: string | undefined, now: Instant): number {
     if (now - this.#countedFrom >= RARE.withinMs) {
       this.#countedFrom = now;
       // A frequent host stays so, or its first connections in each interval would use up the budget.

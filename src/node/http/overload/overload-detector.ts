@@ -16,6 +16,8 @@ const BURST_DELAY_MS = 5_000;
  * recover, so a flood of them is judged sooner than the delay could show it.
  */
 const FLOOD = { connectionsMin: 600, withinMs: 950, stepsMin: 6 };
+/** Soon after the last refusal, a smaller flood suffices, because the surge may only have eased. */
+const RELAPSE = { connectionsMin: 64, withinMs: 7_000, stepsMin: 3 };
 /**
  * Callers that all connect at once leave the kernel's queue over seconds, and so look like a surge. But nearly all of
  * them have waited there, whereas the connections of a moderate surge mostly find that queue empty.
@@ -51,12 +53,11 @@ interface Reading {
   readonly accepts: Accepts;
   /** What has piled up while the process was frozen is still arriving. */
   readonly isAfterPause: boolean;
-  /** How long the oldest queued request or handshake has waited. */
+  /** How long the oldest queued request or connection has waited. */
   readonly delayMs: number;
 }
 
-/** `stale` requests are refused because their callers had left before they were read. A longer queue would not help. */
-type RequestEvent = "finished" | "abandoned" | "refused" | "stale";
+type RequestEvent = "finished" | "abandoned" | "refused";
 
 /**
  * Tells overload from a backlog that limits itself.
@@ -76,7 +77,7 @@ export class OverloadDetector {
   #samplesBehind = 0;
   /** When callers were last seen to come back on their connections. */
   #returnedAt: Instant = -Infinity;
-  /** The requests and handshakes in this process, queued or running. */
+  /** The requests and new connections in this process, queued or running. */
   #present = 0;
   /** The most that were present since the backlog began. */
   #record = 0;
@@ -119,7 +120,9 @@ export class OverloadDetector {
     const recent = this.#readings.findIndex(({ at }) => now - at <= FLOOD.withinMs);
     this.#readings = [...this.#readings.slice(recent), reading];
     const isBehind = now - this.#sampledAt >= SAMPLE_MS && this.#endSample(reading);
-    const isFlooded = isFlood(this.#readings) && !this.#mayBeBurst(now);
+    const isRelapse = !this.#isOverloaded && now - this.#confirmedAt < RELAPSE.withinMs;
+    const isFlooded =
+      isFlood(this.#readings, isRelapse ? RELAPSE : FLOOD) && !this.#mayBeBurst(now);
     if (!this.#isCatchingUp(reading) && (isBehind || isFlooded || this.#failsTrial(reading))) {
       this.#confirmedAt = now;
       this.#provenAt = now;
@@ -150,17 +153,14 @@ export class OverloadDetector {
 
   /** @returns whether the node has been falling behind for too long */
   #endSample({ at: now, delayMs }: Reading): boolean {
-    const { abandoned, finished, growth, refused, returned, stale } = this.#sample;
+    const { abandoned, finished, growth, refused, returned } = this.#sample;
     const tolerated = finished * EXCESS_SHARE;
     const isGivenUp = abandoned > tolerated;
     this.#sample = emptySample();
     this.#sampledAt = now;
     if (this.#isOverloaded && refused > 0) this.#confirmedAt = now;
-    // A trial would take the rest of the kernel's queue for a new surge.
-    if (stale > tolerated) this.#provenAt = now;
     if (returned > tolerated) this.#returnedAt = now;
-    const stepMs =
-      refused - stale < finished * MILD_REFUSED_SHARE ? WAIT_MS.step : -WAIT_MS.step / 2;
+    const stepMs = refused < finished * MILD_REFUSED_SHARE ? WAIT_MS.step : -WAIT_MS.step / 2;
     const waitMs = Math.max(WAIT_MS.min, Math.min(WAIT_MS.max, this.#waitMs + stepMs));
     this.#waitMs = this.#isOverloaded && !isGivenUp ? waitMs : WAIT_MS.min;
     if (delayMs < STANDING_MS) {
@@ -185,7 +185,10 @@ function isCrowd(readings: readonly Reading[]): boolean {
   return added("backlogged") > CROWD_BACKLOGGED_SHARE * added("all");
 }
 
-function isFlood(readings: readonly Reading[]): boolean {
+function isFlood(
+  readings: readonly Reading[],
+  { connectionsMin, stepsMin }: typeof FLOOD,
+): boolean {
   const [first, ...steps] = readings.slice(
     readings.findLastIndex(
       (one, at) => one.connections <= (readings[at - 1]?.connections ?? Infinity),
@@ -193,9 +196,9 @@ function isFlood(readings: readonly Reading[]): boolean {
   );
   const added = (steps.at(-1)?.connections ?? 0) - (first?.connections ?? 0);
   const hasQueued = steps.some(({ delayMs }) => delayMs >= STANDING_MS);
-  return added >= FLOOD.connectionsMin && steps.length >= FLOOD.stepsMin && hasQueued;
+  return added >= connectionsMin && steps.length >= stepsMin && hasQueued;
 }
 
 function emptySample(): Record<RequestEvent | "growth" | "returned", number> {
-  return { growth: 0, refused: 0, returned: 0, finished: 0, abandoned: 0, stale: 0 };
+  return { growth: 0, refused: 0, returned: 0, finished: 0, abandoned: 0 };
 }

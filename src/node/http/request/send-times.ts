@@ -64,8 +64,10 @@ export class SendTimes extends Worker {
     this.#stalls.stop();
   }
 
-  connected(socket: Duplex): void {
-    this.#nextRequestAfter.set(socket, this.#allReadAt);
+  /** @param queued the result of `share` when the connection was accepted, if it has waited since */
+  connected(socket: Duplex, queued?: SharedArrival): void {
+    const sentAfter = queued && receivedArrival(queued, this.now()).sentAfter;
+    this.#nextRequestAfter.set(socket, sentAfter ?? this.#allReadAt);
   }
 
   /** The arrival of a connection that this process accepts now and hands to one of the node's worker processes. */

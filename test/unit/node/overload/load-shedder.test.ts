@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { AdaptiveLimit } from "../../../../src/node/http/overload/adaptive-limit.ts";
 import { OverloadDetector } from "../../../../src/node/http/overload/overload-detector.ts";
 import { ModelNode, type Call } from "./model-node.ts";
 
@@ -44,17 +45,12 @@ describe("callers that do not wait for each other", () => {
     expect(succeeded(calls, 10, 60).length).toBeGreaterThan(0.95 * 200 * 50);
   });
 
-  test("leave connections in the kernel's queue whose requests do not start, and fail no others", async () => {
+  test("are refused within 800 ms if their surge returns after it has eased", async () => {
     const node = new ModelNode({ perSecond: 200 });
-    await node.run(node.openLoop(600, 13, { patienceMs: 3_000 }));
-    const [stale, live] = await node.run(
-      Promise.all([
-        node.openLoop(300, 5, { isStale: true, neverReuses: true }),
-        node.openLoop(100, 5),
-      ]),
-    );
-    expect(resultsOf(stale)).toEqual(["refused"]);
-    expect(resultsOf(live)).toEqual(["ok"]);
+    await node.run(node.openLoop(300, 4));
+    await node.run(node.openLoop(100, 4));
+    expect(node.telemetry.lines.at(-1)).toMatchObject({ level: "info" });
+    expect(resultsOf(await node.run(node.openLoop(1_000, 0.8)))).toContain("refused");
   });
 
   test("are refused within 800 ms if they open 2,000 connections a second", async () => {
@@ -183,6 +179,20 @@ describe("slow is not refused", () => {
   });
 });
 
+test.each([
+  { isOverloaded: true, utilisation: 0.8, targetMs: 300 },
+  { isOverloaded: false, utilisation: 1, targetMs: 100 },
+  { isOverloaded: false, utilisation: 0.8, targetMs: 1_600 },
+])(
+  "a latency counts as distance only in a process with time to spare: %o",
+  ({ targetMs, ...usage }) => {
+    const limit = new AdaptiveLimit({ min: 32, initial: 128, targetDelayMs: 100 });
+    limit.observe({ isServed: true, keys: 1, startedAt: 0, timeoutMs: undefined }, 1_500);
+    limit.update({ ...usage, hasQueued: true, peak: 32 }, 1_500);
+    expect(limit.targetMs).toBe(targetMs);
+  },
+);
+
 test("a saturated process starts few more requests while none ends", async () => {
   const node = new ModelNode({ perSecond: 1_000 });
   node.stall(1_000);
@@ -209,48 +219,6 @@ test("a client's timeout includes its wait, and a request does not start without
   expect(slowestMs(calls)).toBeLessThan(1_000);
   for (const { leftMs = 0, sentAt, startedAt = 0 } of succeeded(calls, 0, 1))
     expect(startedAt + leftMs).toBeCloseTo(sentAt + 1_000);
-});
-
-test("all TLS handshakes begin, except in overload", async () => {
-  const node = new ModelNode({ perSecond: 200 });
-  const connect = async (): Promise<number> => {
-    const ends = Array.from(
-      { length: 200 },
-      (_, nth) =>
-        new Promise<boolean>((resolve) =>
-          node.shedder.queueHandshake({
-            address: nth === 199 ? "probe" : "service",
-            begin: () => resolve(true),
-            close: () => resolve(false),
-          }),
-        ),
-    );
-    const begun = await node.run(Promise.all(ends));
-    expect(begun.at(-1), "the probe").toBe(true);
-    return begun.filter(Boolean).length;
-  };
-  expect(await connect()).toBe(200);
-  await node.run(node.openLoop(1_000, 3));
-  const begun = await connect();
-  expect(begun).toBeGreaterThan(0);
-  expect(begun).toBeLessThan(100);
-  expect(node.telemetry.count("shedRequests", "handshake")).toBe(200 - begun);
-});
-
-test("a busy node in overload spends little on a flood of TLS handshakes, but lets each probe in", async () => {
-  const node = new ModelNode({ perSecond: 200 });
-  const surge = node.openLoop(1_000, 14);
-  await node.time.advance(3_000);
-  const begun = { service: 0, probe: 0 };
-  for (let nth = 0; nth < 2_000; nth++) {
-    const address = nth % 100 === 50 ? "probe" : "service";
-    node.shedder.queueHandshake({ address, begin: () => begun[address]++, close: () => {} });
-    await node.time.advance(5);
-  }
-  await node.run(surge);
-  expect(begun.probe).toBe(20);
-  expect(begun.service).toBeGreaterThan(50);
-  expect(begun.service).toBeLessThan(200);
 });
 
 test("an idle node keeps no timer", async () => {

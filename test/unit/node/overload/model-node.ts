@@ -16,8 +16,12 @@ export interface CallOptions {
   /** Requests for the hot key take turns, 10 ms each. */
   readonly isForHotKey?: boolean;
   readonly neverReuses?: boolean;
-  /** The caller has left before the node reads the request. */
-  readonly isStale?: boolean;
+}
+
+interface NodeOptions {
+  readonly perSecond: number;
+  readonly latencyMs?: number;
+  readonly hasTls?: boolean;
 }
 
 export interface Call {
@@ -25,7 +29,7 @@ export interface Call {
   startedAt?: number;
   leftMs?: number | undefined;
   endedAt: number;
-  result: "pending" | "ok" | "late" | "refused";
+  result: "pending" | "ok" | "late" | "refused" | "reset";
 }
 
 /** A real `LoadShedder` on virtual time, in front of one FIFO resource, and callers with a pool of connections. */
@@ -45,11 +49,11 @@ export class ModelNode {
   #connections = 0;
   #freeConnections = 0;
 
-  constructor({ perSecond, latencyMs = 1 }: { perSecond: number; latencyMs?: number }) {
+  constructor({ hasTls = false, latencyMs = 1, perSecond }: NodeOptions) {
     this.#costMs = 1_000 / perSecond;
     this.#latencyMs = latencyMs;
     this.shedder = new LoadShedder(
-      { requestTimeoutMaxMs: 30_000 },
+      { hasTls, requestTimeoutMaxMs: 30_000 },
       {
         clock: this.#clock,
         telemetry: this.telemetry,
@@ -64,6 +68,14 @@ export class ModelNode {
   /** The resource does nothing for this long. */
   stall(ms: number): void {
     this.#freeAt = Math.max(this.#freeAt, this.#clock.now()) + ms;
+  }
+
+  /** @returns whether the node has begun to read the connection */
+  connect(address: string): Promise<boolean> {
+    return new Promise((resolve) => {
+      const [begin, reset] = [() => resolve(true), () => resolve(false)];
+      this.shedder.queueConnection({ address: () => address, begin, reset });
+    });
   }
 
   async call(options: CallOptions = {}): Promise<Call> {
@@ -83,12 +95,14 @@ export class ModelNode {
       this.#connections += 1;
       this.#accepts.all += 1;
       this.#accepts.backlogged += Number(this.isBacklogged);
-      this.shedder.accepted();
+      if (!(await this.connect("service"))) {
+        this.#connections -= 1;
+        return { ...call, endedAt: clock.now(), result: "reset" };
+      }
     }
     const requester = {
       user,
       reusesConnection,
-      hasClientClosed: options.isStale === true,
       get isAbandoned() {
         return clock.now() - call.sentAt > patienceMs;
       },
