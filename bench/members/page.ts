@@ -1,4 +1,5 @@
-import { htmlPage, paragraph, shortNumber, table } from "../../src/test-bench/report/markup.ts";
+import { htmlPage, paragraph, table } from "../../src/test-bench/report/markup.ts";
+import { shortNumber } from "../report/short-number.ts";
 import { machineText } from "../machine.ts";
 import { failuresOf } from "../steady/steady-load.ts";
 import type { Members, Step } from "./results.ts";

@@ -1,4 +1,5 @@
-import { escapeMarkup, shortNumber } from "../../src/test-bench/report/markup.ts";
+import { escapeMarkup } from "../../src/test-bench/report/markup.ts";
+import { shortNumber } from "./short-number.ts";
 
 export interface Line {
   readonly label: string;

@@ -5,7 +5,7 @@
  */
 import process from "node:process";
 import { save } from "../report/save.ts";
-import { shortNumber } from "../../src/test-bench/report/markup.ts";
+import { shortNumber } from "../report/short-number.ts";
 import { failuresOf, isSound } from "../steady/steady-load.ts";
 import { parseOptions } from "./options.ts";
 import { pageOf, summaryOf } from "./page.ts";

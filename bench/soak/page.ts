@@ -1,6 +1,7 @@
 import { machineText } from "../machine.ts";
 import { linePlot } from "../report/lines.ts";
-import { htmlPage, paragraph, shortNumber, table } from "../../src/test-bench/report/markup.ts";
+import { htmlPage, paragraph, table } from "../../src/test-bench/report/markup.ts";
+import { shortNumber } from "../report/short-number.ts";
 import { failuresOf } from "../steady/steady-load.ts";
 import { LIMITS } from "./judge.ts";
 import type { Soak } from "./run.ts";

@@ -1,6 +1,7 @@
 import { machineText } from "../machine.ts";
 import { linePlot } from "../report/lines.ts";
-import { htmlPage, paragraph, shortNumber, table } from "../../src/test-bench/report/markup.ts";
+import { htmlPage, paragraph, table } from "../../src/test-bench/report/markup.ts";
+import { shortNumber } from "../report/short-number.ts";
 import { phaseOf, PHASES, type Tail } from "./run.ts";
 
 export function pageOf({ machine, options, series, absent }: Tail): string {

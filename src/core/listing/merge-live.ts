@@ -1,7 +1,13 @@
 import { compareBytes, latin1Text } from "../encoding/bytes.ts";
 import type { Key } from "../ids.ts";
 import type { KeyOrder } from "./key-range.ts";
-import { LIST_ENTRIES_MAX, mergePages, type MergedPages, type OrderedPage } from "./merge-pages.ts";
+import {
+  LIST_ENTRIES_MAX,
+  mergePages,
+  upTo,
+  type MergedPages,
+  type OrderedPage,
+} from "./merge-pages.ts";
 
 interface MergedLive<T> extends MergedPages<T> {
   /** Keys that only some replicas list as live. The others may be missing the key, or may have a tombstone for it. */
@@ -56,12 +62,4 @@ export function resolveDisputed<T>(
 function earlierEnd(a: Key | undefined, b: Key | undefined, order: KeyOrder): Key | undefined {
   if (a === undefined || b === undefined) return a ?? b;
   return order(a, b) < 0 ? a : b;
-}
-
-function upTo<T extends { readonly key: Key }>(
-  entries: readonly T[],
-  end: Key | undefined,
-  order: KeyOrder,
-): readonly T[] {
-  return end === undefined ? entries : entries.filter(({ key }) => order(key, end) <= 0);
 }

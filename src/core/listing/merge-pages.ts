@@ -41,7 +41,8 @@ export function mergePages<T>(
 ): MergedPages<T> {
   const through = earliestEndOf(pages, order);
   const covered: PageEntry<T>[] = [];
-  for (const page of pages) for (const entry of upTo(page, through, order)) covered.push(entry);
+  for (const page of pages)
+    for (const entry of upTo(page.entries, through, order)) covered.push(entry);
   if (pages.length > 1) covered.sort((a, b) => order(a.key, b.key));
   const entries: { readonly key: Key; readonly values: T[] }[] = [];
   for (const { key, value } of covered) {
@@ -62,11 +63,10 @@ function earliestEndOf<T>(pages: readonly OrderedPage<T>[], order: KeyOrder): Ke
   return least;
 }
 
-function upTo<T>(
-  { entries }: OrderedPage<T>,
-  through: Key | undefined,
+export function upTo<T extends { readonly key: Key }>(
+  entries: readonly T[],
+  end: Key | undefined,
   order: KeyOrder,
-): readonly PageEntry<T>[] {
-  if (through === undefined) return entries;
-  return entries.filter(({ key }) => order(key, through) <= 0);
+): readonly T[] {
+  return end === undefined ? entries : entries.filter(({ key }) => order(key, end) <= 0);
 }

@@ -6,6 +6,7 @@ import {
   mirroredName,
 } from "../../core/changes/log-key.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
+import { beginsWith } from "../../core/listing/key-range.ts";
 import type { LogResponse, LogEntry, LogRequest } from "../../core/messages/changes.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { recordKey } from "../../core/record-key.ts";
@@ -206,10 +207,6 @@ function withoutMetadata({
   entries,
 }: ChangedKeys): Pick<LogResponse, "through" | "ended" | "entries"> {
   return { through, ended, entries: entries.map((entry) => ({ ...entry, metadata: "unknown" })) };
-}
-
-function beginsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
-  return prefix.every((byte, at) => bytes[at] === byte);
 }
 
 const DAMAGED = "part of the change log is damaged";

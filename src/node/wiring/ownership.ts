@@ -34,17 +34,10 @@ interface OwnershipModules extends ClusterModules {
   readonly store: Store;
 }
 
-interface OwnershipParts {
-  readonly clientLoad: ClientLoad;
-  readonly clusterConfig: () => ClusterConfig;
-  readonly epochDrain: EpochDrain;
-  readonly logKeeper: LogKeeper;
-  readonly resync: Resync;
-  readonly inboundTransfers: InboundTransfers;
-  readonly handoffCleanup: HandoffCleanup;
-  readonly tombstoneGc: TombstoneGc;
-  readonly copiers: Copiers;
-}
+type OpenedParts = Pick<
+  Ownership,
+  "clientLoad" | "epochDrain" | "handoffCleanup" | "inboundTransfers" | "resync"
+>;
 
 /**
  * Creates and connects the parts that keep this node's data in line with the partitions that it owns:
@@ -71,16 +64,63 @@ export class Ownership {
   readonly copiers: Copiers;
   readonly #clusterConfig: () => ClusterConfig;
 
-  private constructor(parts: OwnershipParts) {
-    this.#clusterConfig = parts.clusterConfig;
-    this.clientLoad = parts.clientLoad;
+  private constructor(options: OwnershipOptions, modules: OwnershipModules, parts: OpenedParts) {
+    const { clock, clusterConfig, configManager, membership, store, telemetry } = modules;
+    const { changeLog, commits, watermark, storage, stored } = store;
+    const put = store.put.bind(store);
+    const { clientLoad, inboundTransfers, resync } = parts;
+    this.#clusterConfig = clusterConfig;
+    this.clientLoad = clientLoad;
     this.epochDrain = parts.epochDrain;
-    this.logKeeper = parts.logKeeper;
-    this.resync = parts.resync;
-    this.inboundTransfers = parts.inboundTransfers;
+    this.resync = resync;
+    this.inboundTransfers = inboundTransfers;
     this.handoffCleanup = parts.handoffCleanup;
-    this.tombstoneGc = parts.tombstoneGc;
-    this.copiers = parts.copiers;
+    this.tombstoneGc = new TombstoneGc(options, {
+      clock,
+      commits,
+      put,
+      telemetry,
+      watermark,
+      peers: () => clusterConfig().layout.others(options.id),
+      // No rebalance is in progress, and all other members know that.
+      isSteady: () => membership.propagation.isSteady,
+      isInSync: (peer) => membership.isInSync(peer),
+      // Changes with each layout and each resync, so that GC does not count a scrub pass from before the change.
+      generation: () => `${clusterConfig().layout.epoch.number}.${resync.generation}`,
+      isFullyInSync: () => resync.isFullyInSync && !configManager.isBehind,
+      isFinal: (feature) => isFinal(clusterConfig(), FEATURES[feature].since),
+      confirmedDirectory: () => confirmedDirectory(modules, resync),
+    });
+    changeLog.setWatermarkOfOthers(() => this.tombstoneGc.watermarkOfOthers);
+    this.logKeeper = new LogKeeper({ ...modules, changeLog, commits, storage, stored });
+    this.copiers = new Copiers(options, {
+      clientLoad,
+      clock,
+      commits,
+      clusterConfig,
+      storage,
+      telemetry,
+      inboundTransfers,
+      beforeInSync: async (partition) => {
+        // The write history recognises retries by their write ids. It is not copied, so it has a gap in this partition.
+        modules.store.history.noteGap(partition);
+        // The copy lacks the Paxos promises of garbage-collected keys, which the peers keep through their write fences.
+        // So adopt the highest fence. Then record that the change log may lack entries for the copied records.
+        await this.tombstoneGc.adoptFence();
+        return this.logKeeper.onCopied(partition);
+      },
+      watermarkOf: (peer) => this.tombstoneGc.watermarkOf(peer),
+      highestFence: () => this.tombstoneGc.highestFence,
+      siblingsLimit: this.tombstoneGc.siblingsLimit,
+      nodeInfoOf: (peer) => membership.nodeInfoOf(peer),
+      isResponding: (peer) => membership.isAtLeast(peer, "late"),
+      isOnProbation: () => resync.probation.isActive,
+      isResyncing: (peer) => membership.responseOf(peer)?.resynchronising === true,
+      // This node now has all that its peers had, so it adopts their lowest watermark.
+      onCopied: () => this.tombstoneGc.onCopied(),
+      resync,
+      transport: membership.transport,
+    });
   }
 
   /**
@@ -98,73 +138,10 @@ export class Ownership {
   }
 
   static async open(options: OwnershipOptions, modules: OwnershipModules): Promise<Ownership> {
-    const { clock, clusterConfig, configManager, membership, store, telemetry } = modules;
-    const { changeLog, commits, watermark, storage, stored } = store;
-    const put = store.put.bind(store);
-    const clientLoad = new ClientLoad(clock);
+    const clientLoad = new ClientLoad(modules.clock);
     const resync = await openResync(options, modules, clientLoad);
-    const { epochDrain, inboundTransfers, handoffCleanup } = await openTransfers(
-      options,
-      modules,
-      clientLoad,
-    );
-    const tombstoneGc = new TombstoneGc(options, {
-      clock,
-      commits,
-      put,
-      telemetry,
-      watermark,
-      peers: () => clusterConfig().layout.others(options.id),
-      // No rebalance is in progress, and all other members know that.
-      isSteady: () => membership.propagation.isSteady,
-      isInSync: (peer) => membership.isInSync(peer),
-      // Changes with each layout and each resync, so that GC does not count a scrub pass from before the change.
-      generation: () => `${clusterConfig().layout.epoch.number}.${resync.generation}`,
-      isFullyInSync: () => resync.isFullyInSync && !configManager.isBehind,
-      isFinal: (feature) => isFinal(clusterConfig(), FEATURES[feature].since),
-      confirmedDirectory: () => confirmedDirectory(modules, resync),
-    });
-    changeLog.setWatermarkOfOthers(() => tombstoneGc.watermarkOfOthers);
-    const logKeeper = new LogKeeper({ ...modules, changeLog, commits, storage, stored });
-    const copiers = new Copiers(options, {
-      clientLoad,
-      clock,
-      commits,
-      clusterConfig,
-      storage,
-      telemetry,
-      inboundTransfers,
-      beforeInSync: async (partition) => {
-        // The write history recognises retries by their write ids. It is not copied, so it has a gap in this partition.
-        modules.store.history.noteGap(partition);
-        // The copy lacks the Paxos promises of garbage-collected keys, which the peers keep through their write fences.
-        // So adopt the highest fence. Then record that the change log may lack entries for the copied records.
-        await tombstoneGc.adoptFence();
-        return logKeeper.onCopied(partition);
-      },
-      watermarkOf: (peer) => tombstoneGc.watermarkOf(peer),
-      highestFence: () => tombstoneGc.highestFence,
-      siblingsLimit: tombstoneGc.siblingsLimit,
-      nodeInfoOf: (peer) => membership.nodeInfoOf(peer),
-      isResponding: (peer) => membership.isAtLeast(peer, "late"),
-      isOnProbation: () => resync.probation.isActive,
-      isResyncing: (peer) => membership.responseOf(peer)?.resynchronising === true,
-      // This node now has all that its peers had, so it adopts their lowest watermark.
-      onCopied: () => tombstoneGc.onCopied(),
-      resync,
-      transport: membership.transport,
-    });
-    return new Ownership({
-      clientLoad,
-      clusterConfig,
-      epochDrain,
-      logKeeper,
-      resync,
-      inboundTransfers,
-      handoffCleanup,
-      tombstoneGc,
-      copiers,
-    });
+    const transfers = await openTransfers(options, modules, clientLoad);
+    return new Ownership(options, modules, { ...transfers, clientLoad, resync });
   }
 
   /** Starts the change log maintenance, tombstone GC, and the copying of missing partitions once peers respond. */
@@ -264,7 +241,7 @@ async function openTransfers(
   options: OwnershipOptions,
   { clock, clusterConfig, coordinators, membership, running, store, telemetry }: OwnershipModules,
   clientLoad: ClientLoad,
-): Promise<Pick<OwnershipParts, "epochDrain" | "inboundTransfers" | "handoffCleanup">> {
+): Promise<Pick<OpenedParts, "epochDrain" | "inboundTransfers" | "handoffCleanup">> {
   // Whether the current cluster configuration is in effect on all nodes.
   const checkInEffect = (): boolean => membership.propagation.checkInEffect();
   const epochDrain = new EpochDrain(options, {

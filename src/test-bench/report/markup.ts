@@ -1,14 +1,6 @@
-const COMPACT = { notation: "compact", maximumFractionDigits: 1 } as const;
-
 /** Escapes text for use in an element or an attribute. */
 export function escapeMarkup(text: string): string {
   return text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
-}
-
-/** A readable number with at least three digits; millions are abbreviated. */
-export function shortNumber(value: number): string {
-  if (value >= 1e6) return value.toLocaleString("en", COMPACT);
-  return value >= 100 ? Math.round(value).toLocaleString("en") : value.toPrecision(3);
 }
 
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
