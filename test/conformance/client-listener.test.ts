@@ -95,7 +95,7 @@ test("the limit of 40 connections holds for all descriptors together", async () 
 
 test("a queued connection counts towards the limit until it is reset, and can begin later", async () => {
   const queued: RawConnection[] = [];
-  const { address, listener } = await openListener(2, (one) => void queued.push(one));
+  const { address } = await openListener(2, (one) => void queued.push(one));
   /** Resolves with the greeting, or the code of the error. */
   const open = (): Promise<unknown> =>
     new Promise((resolve) => {
@@ -120,9 +120,8 @@ test("a queued connection counts towards the limit until it is reset, and can be
   const third = await enqueue();
   second.connection?.begin();
   expect(await second.end).toBe("hello");
-  await listener.close();
   third.connection?.begin();
-  expect(await third.end).toBe("ECONNRESET");
+  expect(await third.end).toBe("hello");
 });
 
 test.each(["while", "after"])("closing frees the port %s the copies are made", async (when) => {

@@ -136,7 +136,6 @@ export class ClientListener {
       connection.reset();
     };
     const begin = (): void => {
-      if (this.#closing.signal.aborted) return reset();
       server.once("connection", (socket) => this.#serve(socket, arrival));
       connection.begin();
     };

@@ -138,7 +138,8 @@ export class HttpApi {
   private constructor(options: HttpApiOptions, modules: HttpApiModules) {
     this.#options = options;
     const { requestTimeoutMaxMs } = options;
-    const shedding = { requestTimeoutMaxMs, hasTls: modules.certificates !== undefined };
+    const hasTls = modules.certificates !== undefined && !this.#allowPlaintext;
+    const shedding = { hasTls, requestTimeoutMaxMs };
     this.#shedder = new LoadShedder(shedding, {
       ...modules,
       accepts: () => this.#listener.accepts,
@@ -176,10 +177,7 @@ export class HttpApi {
       workers: modules.workers,
       arrival: () => this.#sendTimes.share(),
       queue: (connection) => this.#shedder.queueConnection(connection),
-      serve: (socket, arrival) => {
-        this.#server.emit("connection", socket);
-        this.#sendTimes.connected(socket, arrival);
-      },
+      serve: (socket, arrival) => this.#beginConnection(socket, arrival),
     });
     this.#relayToMember = modules.member && new RelayClient(modules.member.relay, this.#sendTimes);
     this.#handshakes = modules.certificates && new Handshakes(this.#server);
@@ -502,6 +500,11 @@ export class HttpApi {
 
   // Connections.
 
+  #beginConnection(socket: Socket, arrival: SharedArrival): void {
+    this.#sendTimes.dequeued(socket, arrival);
+    this.#server.emit("connection", socket);
+  }
+
   #trackConnection(socket: Socket): void {
     this.#connections.set(socket, undefined);
     this.#sendTimes.connected(socket);
@@ -585,9 +588,8 @@ export class HttpApi {
     this.#listener.countAdopted(this.#sendTimes.inherit(arrival));
     // An error without a listener would end the process.
     Object.assign(socket, { allowHalfOpen: true }).on("error", () => {});
-    const reset = (): void => void socket.destroy();
-    const begin = (): void =>
-      this.#draining || !socket.readable ? reset() : void this.#server.emit("connection", socket);
+    const reset = (): void => void socket.resetAndDestroy();
+    const begin = (): void => (socket.readable ? this.#beginConnection(socket, arrival) : reset());
     this.#shedder.queueConnection({ address: () => socket.remoteAddress, begin, reset });
   }
 
@@ -606,6 +608,7 @@ export class HttpApi {
     // truncate what a slow client has not read yet.
     const closed = this.#listener.close();
     const workersDrained = this.#modules.workers?.drain();
+    this.#shedder.resetQueuedConnections();
     this.#handshakes?.end();
     for (const [socket, newest] of this.#connections) {
       // A worker's connection stays open, because the worker may still have requests to relay.

@@ -11,7 +11,6 @@ const TIMEOUT_MS_MAX = 2_000;
 const REQUESTER = {
   user: undefined,
   reusesConnection: true,
-  hasClientClosed: false,
   isAbandoned: false,
 };
 

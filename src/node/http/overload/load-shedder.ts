@@ -99,7 +99,10 @@ export class LoadShedder {
   constructor(options: SheddingOptions, modules: LoadShedderModules) {
     this.#options = options;
     this.#modules = modules;
-    this.#connections = new NewConnections(options, this.#detector);
+    this.#connections = new NewConnections(options, this.#detector, (count) => {
+      modules.telemetry.metrics.shedRequests.with("connection").add(count);
+      this.#detector.count("refused");
+    });
     // Creates the series, so that the first overload shows as an increase.
     for (const kind of [...Object.keys(LANES), "connection"])
       modules.telemetry.metrics.shedRequests.with(kind).add(0);
@@ -148,17 +151,15 @@ export class LoadShedder {
     );
   }
 
-  queueConnection({ address, begin, reset }: RawConnection): void {
-    const { clock, telemetry } = this.#modules;
-    const now = clock.now();
-    const refuse = (): void => {
-      telemetry.metrics.shedRequests.with("connection").add();
-      this.#detector.count("refused");
-      reset();
-    };
-    this.#connections.queue({ address, begin, reset: refuse }, now);
+  queueConnection(connection: RawConnection): void {
+    const now = this.#modules.clock.now();
+    this.#connections.queue(connection, now);
     if (this.#timer === undefined) this.#startUpdates(now);
     this.#endTurnSoon();
+  }
+
+  resetQueuedConnections(): void {
+    this.#connections.resetOldest(Infinity);
   }
 
   #laneOf(kind: RequestKind, slots: KeySlots): Lane {
@@ -250,7 +251,7 @@ export class LoadShedder {
       return respond !== undefined;
     });
     for (const one of finished) one.lane.release(one);
-    const beginsMax = this.#connections.endTurn(finished.length);
+    const beginsMax = this.#connections.endTurn(finished.length, now);
     const isBehind = this.#refusals.length > 0;
     const begun = this.#repeat(beginsMax, () => this.#connections.beginOne(isBehind));
     if (begun > 0 || isBehind) this.#endTurnSoon();

@@ -3,6 +3,7 @@ import type { RawConnection } from "../../io/raw-connections.ts";
 import type { OverloadDetector } from "./overload-detector.ts";
 
 export interface SheddingOptions {
+  /** Every client connection begins with a TLS handshake. */
   readonly hasTls: boolean;
   readonly requestTimeoutMaxMs: number;
 }
@@ -18,23 +19,31 @@ const RARE = { max: 8, withinMs: 1_000 };
 /** So many new connections between two updates show that clients have more requests than connections. */
 const SHORTAGE_ACCEPTS_MIN = 4;
 /** After so many in one turn, more probably wait in the kernel, where a probe would be behind them. */
-const BACKLOG_ACCEPTS_MIN = 24;
+const BACKLOG = { acceptsMin: 24, lastsMs: 200 };
 
 /** The connections that the process has accepted, but does not read yet. They cost little more than a descriptor. */
 export class NewConnections {
   readonly #options: SheddingOptions;
   readonly #detector: OverloadDetector;
+  readonly #onShed: (count: number) => void;
   /** Oldest first. */
   readonly #queue: (RawConnection & { readonly since: Instant; readonly isRare: boolean })[] = [];
   readonly #byAddress = new Map<string | undefined, number>();
   #countedFrom: Instant = -Infinity;
+  #calmAt: Instant = -Infinity;
+  #backlogEndsAt: Instant = -Infinity;
   #handshakeBudget = 0;
   /** In this turn, since the last update, and in the interval before. */
   readonly #accepts = { inTurn: 0, current: 0, previous: 0 };
 
-  constructor(options: SheddingOptions, detector: OverloadDetector) {
+  constructor(
+    options: SheddingOptions,
+    detector: OverloadDetector,
+    onShed: (count: number) => void,
+  ) {
     this.#options = options;
     this.#detector = detector;
+    this.#onShed = onShed;
   }
 
   get queued(): number {
@@ -47,17 +56,20 @@ export class NewConnections {
     const { isOverloaded } = this.#detector;
     const isRare = isOverloaded && this.#countFrom(connection.address(), since) <= RARE.max;
     const queuedMax = OVERLOADED.queuedMax[this.#options.hasTls ? "tls" : "plain"];
-    if (isOverloaded && !isRare && this.#queue.length >= queuedMax) return connection.reset();
+    if (isOverloaded && !isRare && this.#queue.length >= queuedMax) {
+      this.#onShed(1);
+      return connection.reset();
+    }
     this.#queue.push({ ...connection, since, isRare });
     this.#detector.arrived({ reusesConnection: false });
   }
 
   /** @returns how many connections may begin now. A handshake takes its time in later turns. */
-  endTurn(finishedRequests: number): number {
+  endTurn(finishedRequests: number, now: Instant): number {
     this.#earn(finishedRequests * HANDSHAKES.perRequest);
-    const isBacklogged = this.#accepts.inTurn >= BACKLOG_ACCEPTS_MIN;
+    if (this.#accepts.inTurn >= BACKLOG.acceptsMin) this.#backlogEndsAt = now + BACKLOG.lastsMs;
     this.#accepts.inTurn = 0;
-    return this.#options.hasTls || isBacklogged ? 1 : Infinity;
+    return this.#options.hasTls || now < this.#backlogEndsAt ? 1 : Infinity;
   }
 
   /**
@@ -94,10 +106,17 @@ export class NewConnections {
     this.#earn(hasSpareTime ? SPARE.handshakesPerUpdate : HANDSHAKES.perUpdate);
     this.#accepts.previous = this.#accepts.current;
     this.#accepts.current = 0;
-    const { isOverloaded } = this.#detector;
-    const limitMs = isOverloaded ? OVERLOADED.waitMsMax : this.#options.requestTimeoutMaxMs;
+    if (!this.#detector.isOverloaded) this.#calmAt = now;
+    // Those that waited when the overload began get their chance of a 429 too.
+    const isStrict = now - this.#calmAt > OVERLOADED.waitMsMax;
+    const limitMs = isStrict ? OVERLOADED.waitMsMax : this.#options.requestTimeoutMaxMs;
     const overdue = this.#queue.findLastIndex(({ since }) => now - since > limitMs) + 1;
-    for (const { reset } of this.#queue.splice(0, overdue)) {
+    if (overdue > 0) this.#onShed(overdue);
+    this.resetOldest(overdue);
+  }
+
+  resetOldest(count: number): void {
+    for (const { reset } of this.#queue.splice(0, count)) {
       this.#detector.left();
       reset();
     }

@@ -42,12 +42,13 @@ export function arrivalOf(
 ): RequestArrival {
   const now = times.now();
   const relayed = client && receivedArrival(client.arrival, now);
+  const waited = relayed ?? times.takeHeldUp(socket);
   return {
     now,
     receivedAt: relayed?.receivedAt ?? now,
-    sentAfter: relayed?.sentAfter ?? times.sentAfter(socket),
-    isAfterPause: relayed?.showsDelay ?? times.isAfterPause(now),
-    stallEndedAt: relayed?.stallEndedAt,
+    sentAfter: waited?.sentAfter ?? times.sentAfter(socket),
+    isAfterPause: relayed?.showsDelay ?? (waited?.showsDelay === true || times.isAfterPause(now)),
+    stallEndedAt: waited?.stallEndedAt,
     hasClosed: client?.hasClosed === true,
   };
 }

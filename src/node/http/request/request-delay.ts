@@ -14,7 +14,7 @@ export class RequestDelay {
   /** When the request's last byte was read. */
   #readAt: Instant;
 
-  /** @param stallEndedAt of the worker process that has relayed the request */
+  /** @param stallEndedAt of the worker process that has relayed the request, or of its connection's wait */
   constructor(
     {
       now,

@@ -37,6 +37,7 @@ const BACKLOG_MS = TICKS_AFTER_PAUSE * TICK_MS;
 export class SendTimes extends Worker {
   /** For each connection, the time after which its next request must have been sent. */
   readonly #nextRequestAfter = new WeakMap<Duplex, Instant>();
+  readonly #heldUp = new WeakMap<Duplex, Arrival>();
   /** Everything that had reached this machine by then has been read. */
   #allReadAt: Instant;
   #tickedAt: Instant;
@@ -64,13 +65,24 @@ export class SendTimes extends Worker {
     this.#stalls.stop();
   }
 
-  /** @param queued the result of `share` when the connection was accepted, if it has waited since */
-  connected(socket: Duplex, queued?: SharedArrival): void {
-    const sentAfter = queued && receivedArrival(queued, this.now()).sentAfter;
-    this.#nextRequestAfter.set(socket, sentAfter ?? this.#allReadAt);
+  connected(socket: Duplex): void {
+    this.#nextRequestAfter.set(socket, this.#allReadAt);
   }
 
-  /** The arrival of a connection that this process accepts now and hands to one of the node's worker processes. */
+  /** The process begins to read a connection. If that has waited since `share`, then so may its first request. */
+  dequeued(socket: Duplex, shared: SharedArrival): void {
+    const arrival = receivedArrival(shared, this.now());
+    if (arrival.stallEndedAt !== undefined) this.#heldUp.set(socket, arrival);
+  }
+
+  /** @returns undefined unless this is the first request on a connection that has waited */
+  takeHeldUp(socket: Duplex): Arrival | undefined {
+    const arrival = this.#heldUp.get(socket);
+    if (arrival !== undefined) this.#heldUp.delete(socket);
+    return arrival;
+  }
+
+  /** The arrival of a connection that this process accepts now, and then queues or hands to a worker process. */
   share(): SharedArrival {
     const now = this.now();
     return sharedArrival(

@@ -1,11 +1,16 @@
 // That the routes pass the load shedder. Its rules are tested on virtual time, in test/unit/node/overload.
 import { once } from "node:events";
-import { createServer, type AddressInfo } from "node:net";
+import { connect, createServer, type AddressInfo } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { KvError } from "../../../../src/core/errors.ts";
 import { LoadShedder } from "../../../../src/node/http/overload/load-shedder.ts";
+import { NewConnections } from "../../../../src/node/http/overload/new-connections.ts";
 import { OverloadDetector } from "../../../../src/node/http/overload/overload-detector.ts";
 import { SendTimes } from "../../../../src/node/http/request/send-times.ts";
+import { PauseDetector, STALL_MS_MIN } from "../../../../src/node/io/pause-detector.ts";
 import { systemClock } from "../../../../src/node/io/system-clock.ts";
+import type { Operations } from "../../../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { problemOf, startApi } from "./api.ts";
@@ -70,6 +75,42 @@ test.each(["/livez", "/readyz", "/metrics", "/v1/cluster"])(
     expect((await send(path)).status).toBe(200);
   },
 );
+
+/** Connects, and resolves once the connection is in the queue. It stays there until `release`. */
+async function queuedConnection({ port }: { port: number }) {
+  const begin = vi.spyOn(NewConnections.prototype, "beginOne").mockReturnValue(false);
+  onTestFinished(() => begin.mockRestore());
+  const client = connect(port, "127.0.0.1");
+  onTestFinished(() => void client.destroy());
+  const failed = once(client, "error");
+  await eventually(() => expect(begin).toHaveBeenCalled());
+  return { client, failed, release: () => begin.mockRestore() };
+}
+
+test("a write whose client has left while its connection was queued counts as abandoned", async () => {
+  // Otherwise a stall of this machine could explain the result.
+  using _stalls = vi.spyOn(PauseDetector.prototype, "pauseEndedAt").mockReturnValue(-Infinity);
+  const abandoned: unknown[] = [];
+  const write: Operations["write"] = async ({ arrival }) => {
+    await arrival?.awaitClose?.();
+    abandoned.push(arrival?.isAbandoned);
+    throw new KvError("overloaded", "not started");
+  };
+  const api = await startApi({ operations: { write } });
+  const { client, release } = await queuedConnection(api.address);
+  client.end(`DELETE ${KEY} HTTP/1.1\r\nHost: localhost\r\n\r\n`).resume();
+  await sleep(STALL_MS_MIN + 10);
+  release();
+  await fetch(`http://127.0.0.1:${api.address.port}/livez`);
+  await eventually(() => expect(abandoned).toEqual([true]));
+});
+
+test("a drain resets the queued connections", async () => {
+  const api = await startApi({});
+  const { failed } = await queuedConnection(api.address);
+  await api.drain();
+  expect(await failed).toMatchObject([{ code: "ECONNRESET" }]);
+});
 
 test("in a worker, a connection that has waited for its handover counts as backlogged", async () => {
   const update = vi.spyOn(OverloadDetector.prototype, "update");

@@ -1,7 +1,7 @@
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
 import { RequestDelay } from "../../../../src/node/http/request/request-delay.ts";
-import { SendTimes, type SharedArrival } from "../../../../src/node/http/request/send-times.ts";
+import { SendTimes } from "../../../../src/node/http/request/send-times.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
@@ -13,10 +13,9 @@ async function running() {
   await time.advance(100_000);
   return {
     time,
-    accept: () => times.share(),
-    connect: (queued?: SharedArrival): PassThrough => {
+    connect: (): PassThrough => {
       const socket = new PassThrough();
-      times.connected(socket, queued);
+      times.connected(socket);
       return socket;
     },
     receive: () =>
@@ -35,13 +34,6 @@ async function running() {
 test("a request on a new connection is at most 2 s old", async () => {
   const { ageOn, connect } = await running();
   expect(ageOn(connect())).toBeLessThanOrEqual(2_000);
-});
-
-test("a request on a connection that was queued for 10 s may be that old", async () => {
-  const { accept, ageOn, connect } = await running();
-  const arrival = accept();
-  const queued = { ...arrival, sentAfterMs: arrival.sentAfterMs - 10_000 };
-  expect(ageOn(connect(queued))).toBeGreaterThanOrEqual(10_000);
 });
 
 test("a pause shows until the connections that piled up have been read", async () => {

@@ -4,7 +4,7 @@ import { OverloadDetector } from "../../../../src/node/http/overload/overload-de
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { ModelNode } from "./model-node.ts";
 
-/** A shedder whose turns the test ends, and whose time passes only in refusals and new connections. */
+/** A shedder whose turns the test ends, and on a clock that each refusal and new connection advances. */
 function steppedShedder(costMs: number) {
   let now = 0;
   const turns: (() => void)[] = [];
@@ -34,7 +34,8 @@ function steppedShedder(costMs: number) {
       }
     },
     /** @returns what has happened since the previous turn */
-    endTurn(): string[] {
+    endTurn(afterMs = 0): string[] {
+      now += afterMs;
       turns.shift()?.();
       return events.splice(0);
     },
@@ -62,11 +63,11 @@ test("new connections begin in order, and for a few ms per turn", () => {
   expect(node.endTurn()).toEqual(["service 4", "service 5"]);
 });
 
-test("only one connection begins in a turn that leaves others in the kernel's queue", () => {
+test("one connection begins per turn until the kernel's queue has been empty for 200 ms", () => {
   const node = steppedShedder(0);
   node.connect(32);
-  expect(node.endTurn()).toHaveLength(1);
-  expect(node.endTurn()).toHaveLength(31);
+  expect([node.endTurn(), node.endTurn(199)]).toEqual([["service 0"], ["service 1"]]);
+  expect(node.endTurn(1)).toHaveLength(30);
 });
 
 test("in overload, a rare host goes first, and then the newest connection", () => {
@@ -87,7 +88,7 @@ test("while refusals wait, only a rare host gets in, and the excess of others is
   node.refuse(200);
   node.connect(1_030);
   node.connect(1, "probe");
-  const others = (): string[] => node.endTurn().filter((event) => event !== "429");
+  const others = (): string[] => node.endTurn(100).filter((event) => event !== "429");
   expect(others()).toEqual([...Array.from({ length: 6 }, () => "reset"), "probe 0"]);
   expect([others(), others()]).toEqual([[], []]);
   expect(others()).toHaveLength(1_024);
