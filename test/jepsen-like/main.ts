@@ -13,7 +13,7 @@ import { RELEASES, ROUTES, type RunOptions } from "./harness/run-options.ts";
 import { FAULTS } from "./nemesis/faults.ts";
 import { compareStores, type CompareOptions } from "./stores/compare-stores.ts";
 import { selectTests, SUBJECTS } from "./stores/subjects.ts";
-import { WORKLOADS } from "../../src/test-bench/workload/workloads.ts";
+import { WORKLOADS } from "./workload/workloads.ts";
 
 const RUNS = "jepsen-runs";
 

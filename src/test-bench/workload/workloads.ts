@@ -5,7 +5,6 @@ import type { OperationName } from "../report/operation-counts.ts";
 import { AtomicCounter } from "./atomic-counter.ts";
 import type { ClientModules, ClientOptions } from "./client-process.ts";
 import { LockHolder, type Lease } from "./lock-holder.ts";
-import { COUNTS, ELEMENTS, MergedKey } from "./merged-key.ts";
 import { Session } from "./session.ts";
 import { bankClient, indexClient } from "./transaction-clients.ts";
 
@@ -41,7 +40,7 @@ export interface WorkloadModules extends ClientModules {
 }
 
 /** One iteration of a client. @returns whether its last request got a response. */
-type Step = () => Promise<boolean>;
+export type Step = () => Promise<boolean>;
 
 export interface Workload {
   readonly name: string;
@@ -65,7 +64,7 @@ export interface Workload {
     | "transactions";
 }
 
-function mix(shares: { readonly put: number; readonly delete: number }): Workload["client"] {
+export function mix(shares: { readonly put: number; readonly delete: number }): Workload["client"] {
   return (options, modules) => {
     const session = new Session(options, modules);
     const { rng } = modules;
@@ -79,21 +78,8 @@ function mix(shares: { readonly put: number; readonly delete: number }): Workloa
   };
 }
 
-/** Writes and reads one key, reads and writes another, and reads the first again, each time through a random node. */
-function chain(options: ClientOptions, modules: WorkloadModules): Step {
-  const session = new Session(options, modules);
-  return async () => {
-    const [a, b] = [hotKey(modules), hotKey(modules)];
-    await session.put(a);
-    await session.get(a);
-    await session.get(b);
-    await session.put(b);
-    return hasResponse(session.get(a));
-  };
-}
-
 /** Most writes are based on the client's preceding read of the key; some are blind. */
-function informed(shares: { readonly delete: number }): Workload["client"] {
+export function informed(shares: { readonly delete: number }): Workload["client"] {
   return (options, modules) => {
     const session = new Session(options, modules);
     const { rng } = modules;
@@ -175,27 +161,14 @@ const TRANSACTION_WORKLOADS = [
   readBack: "transactions",
 }));
 
-const ALL: readonly Workload[] = [
+/** The workloads that `kv test run` shares with `test/jepsen-like`, which has more. */
+export const BASE_WORKLOADS: readonly Workload[] = [
   {
     name: "register",
     doc: "puts, gets and a few deletes of hot keys",
     mode: "lww",
     essential: ["get", "put"],
     client: mix({ put: 0.45, delete: 0.05 }),
-    readBack: "registers",
-  },
-  {
-    name: "churn",
-    doc: "keys are constantly deleted and rewritten",
-    mode: "lww",
-    client: mix({ put: 0.35, delete: 0.35 }),
-    readBack: "registers",
-  },
-  {
-    name: "sessions",
-    doc: "chains of writes and reads over several keys, each through another node",
-    mode: "lww",
-    client: chain,
     readBack: "registers",
   },
   {
@@ -208,35 +181,6 @@ const ALL: readonly Workload[] = [
       return () => session.put(`element-${session.newVersion()}`);
     },
     readBack: "set of keys",
-  },
-  {
-    name: "set-in-a-key",
-    doc: "a set in one key, by read, merge and write with its context",
-    mode: "siblings",
-    client: (options, modules) => {
-      const set = new MergedKey(options, modules, ELEMENTS);
-      return () =>
-        modules.rng.fraction() < 0.7 ? set.add(hotSet(modules)) : set.read(hotSet(modules));
-    },
-    readBack: "elements",
-  },
-  {
-    name: "counter",
-    doc: "a counter in one key, by read, merge and write with its context",
-    mode: "siblings",
-    client: (options, modules) => {
-      const counter = new MergedKey(options, modules, COUNTS);
-      return () =>
-        modules.rng.fraction() < 0.7 ? counter.add(hotSet(modules)) : counter.read(hotSet(modules));
-    },
-    readBack: "counts",
-  },
-  {
-    name: "siblings",
-    doc: "concurrent writes with the context of a read, and a few blind writes",
-    mode: "siblings",
-    client: informed({ delete: 0 }),
-    readBack: "registers",
   },
   {
     name: "cas-register",
@@ -269,8 +213,6 @@ const ALL: readonly Workload[] = [
   ...TRANSACTION_WORKLOADS,
 ];
 
-export const WORKLOADS: ReadonlyMap<string, Workload> = new Map(ALL.map((it) => [it.name, it]));
-
 const RETRY_WORKLOADS = (["strong", "lww", "siblings"] as const).map((mode): Workload => ({
   name: `retry-${mode}`,
   doc: "puts, gets and deletes of two hot keys, through the default client with its retries",
@@ -290,7 +232,7 @@ export const PORTABLE_WORKLOADS: ReadonlyMap<string, Workload> = new Map(
     counter: "atomic-counter",
     lock: "lock",
   }).flatMap(([name, source]) =>
-    ALL.filter((it) => it.name === source).map((it) => [name, { ...it, name }] as const),
+    BASE_WORKLOADS.filter((it) => it.name === source).map((it) => [name, { ...it, name }] as const),
   ),
 );
 
@@ -320,16 +262,16 @@ function canDelete({ store }: WorkloadModules): boolean {
   return store.bucket !== undefined;
 }
 
-async function hasResponse(get: Promise<unknown>): Promise<boolean> {
+export async function hasResponse(get: Promise<unknown>): Promise<boolean> {
   return (await get) !== undefined;
 }
 
-function hotKey({ rng, turn }: WorkloadModules): string {
+export function hotKey({ rng, turn }: WorkloadModules): string {
   const generation = Math.floor(turn() / (HOT_KEYS * OPERATIONS_A_KEY_MAX));
   return `key-${generation}-${rng.below(HOT_KEYS)}`;
 }
 
 /** Sets and counters are used one at a time. */
-function hotSet({ turn }: WorkloadModules): string {
+export function hotSet({ turn }: WorkloadModules): string {
   return `all-${Math.floor(turn() / OPERATIONS_A_KEY_MAX)}`;
 }

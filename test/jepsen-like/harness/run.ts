@@ -14,7 +14,7 @@ import { FLOOD_BUCKET, OVERLOAD } from "../nemesis/overload.ts";
 import { Backups, type BackupResult } from "../workload/backups.ts";
 import { PlainCallers, type PlainCallerResult } from "../workload/plain-callers.ts";
 import { Subscriber, type SubscriptionResult } from "../workload/subscriber.ts";
-import { WORKLOADS } from "../../../src/test-bench/workload/workloads.ts";
+import { WORKLOADS } from "../workload/workloads.ts";
 import { deploy, type Deployment } from "./deployment.ts";
 import { recordExits, Teardown, type RecordedExit } from "./launch.ts";
 import { Load } from "../../../src/test-bench/workload/load.ts";
