@@ -145,6 +145,7 @@ export class HttpApi {
       accepts: () => this.#listener.accepts,
       connections: () => this.#connections.size,
       isAfterPause: (now) => this.#sendTimes.isAfterPause(now),
+      reachableMembers: () => countReachable(modules.view),
       utilisation: watchUtilisation(),
     });
     this.#modules = {
@@ -681,6 +682,11 @@ function mayAwaitConfig(
   // A member refuses to finalise at once, unless it is connected to all others.
   if (path.startsWith("/v1/upgrade/")) return role !== "member";
   return !/^\/v1\/(compaction|dev|repair)\b/.test(path);
+}
+
+function countReachable(view: NodeView): number {
+  const { members } = view.clusterConfig.layout;
+  return members.filter(({ id }) => view.member(id).state.kind !== "unreachable").length;
 }
 
 function isEnabled(route: Route, modules: RouteModules): boolean {

@@ -63,6 +63,7 @@ interface LoadShedderModules extends BaseModules {
   /** How many client connections are open. */
   readonly connections: () => number;
   readonly accepts?: () => Accepts;
+  readonly reachableMembers?: () => number;
   readonly isAfterPause?: (now: Instant) => boolean;
 }
 
@@ -306,7 +307,8 @@ export class LoadShedder {
     const connections = this.#modules.connections() + this.#connections.queued;
     const isAfterPause = this.#modules.isAfterPause?.(now) === true;
     const accepts = this.#modules.accepts?.() ?? { all: 0, backlogged: 0 };
-    this.#detector.update({ accepts, at: now, connections, delayMs, isAfterPause });
+    const members = this.#modules.reachableMembers?.() ?? 0;
+    this.#detector.update({ accepts, at: now, connections, delayMs, isAfterPause, members });
     const { isOverloaded, present: requests } = this.#detector;
     if (isOverloaded && !wasOverloaded)
       log.warn({ requests }, "the node is overloaded, and refuses some requests with 429");

@@ -11,6 +11,8 @@ const STANDING_MS = 50;
 const OVERLOAD_DELAY_MS = 1_000;
 /** The same if the requests may be one burst: no caller comes back for more, or all have connected at once. */
 const BURST_DELAY_MS = 5_000;
+/** When a member leaves or returns, the cluster is slow while its code or caches are cold. That counts as a burst too. */
+const SETTLING_MS = 10_000;
 /**
  * A caller opens a connection for each request that finds none free. Thousands of those keep both sides too busy to
  * recover, so a flood of them is judged sooner than the delay could show it.
@@ -51,6 +53,8 @@ interface Reading {
   readonly at: Instant;
   readonly connections: number;
   readonly accepts: Accepts;
+  /** How many members this process can reach. */
+  readonly members: number;
   /** What has piled up while the process was frozen is still arriving. */
   readonly isAfterPause: boolean;
   /** How long the oldest queued request or connection has waited. */
@@ -77,6 +81,7 @@ export class OverloadDetector {
   #samplesBehind = 0;
   /** When callers were last seen to come back on their connections. */
   #returnedAt: Instant = -Infinity;
+  #settledAt: Instant = -Infinity;
   /** The requests and new connections in this process, queued or running. */
   #present = 0;
   /** The most that were present since the backlog began. */
@@ -116,6 +121,8 @@ export class OverloadDetector {
 
   update(reading: Reading): void {
     const { at: now } = reading;
+    if (reading.members !== (this.#readings.at(-1)?.members ?? 0))
+      this.#settledAt = now + SETTLING_MS;
     // After a stall none is recent. The index -1 then keeps the last one, so that a crowd is still recognised.
     const recent = this.#readings.findIndex(({ at }) => now - at <= FLOOD.withinMs);
     this.#readings = [...this.#readings.slice(recent), reading];
@@ -175,6 +182,7 @@ export class OverloadDetector {
   }
 
   #mayBeBurst(now: Instant): boolean {
+    if (now < this.#settledAt) return true;
     return now - this.#returnedAt > OVERLOAD_DELAY_MS || isCrowd(this.#readings);
   }
 }

@@ -79,6 +79,19 @@ describe("callers that do not wait for each other", () => {
     expect(slowestMs(others.flat())).toBeLessThan(1_000);
   });
 
+  test.each([
+    { hasReturned: true, results: ["ok"] },
+    { hasReturned: false, results: ["ok", "refused"] },
+  ])(
+    "at half of the capacity get $results if the node is slow for 3 s (a member has returned: $hasReturned)",
+    async ({ hasReturned, results }) => {
+      const node = new ModelNode({ perSecond: 400 });
+      node.time.after(1_000, () => (node.reachableMembers += Number(hasReturned)));
+      for (let ms = 2_000; ms < 5_000; ms += 100) node.time.after(ms, () => node.stall(120));
+      expect(resultsOf(await node.run(node.openLoop(200, 10)))).toEqual(results);
+    },
+  );
+
   test("are not refused at half of the capacity after a stall of 700 ms", async () => {
     const node = new ModelNode({ perSecond: 1_000 });
     node.time.after(1_000, () => node.stall(700));
@@ -120,7 +133,7 @@ describe("slow is not refused", () => {
       for (let caller = 0; caller < 100; caller++) detector.arrived({ reusesConnection: true });
       const connections = 100 * (nth + 1);
       const accepts = { all: connections, backlogged: connections };
-      detector.update({ accepts, at, connections, delayMs: at, isAfterPause: false });
+      detector.update({ accepts, at, connections, delayMs: at, isAfterPause: false, members: 0 });
       return detector.isOverloaded;
     });
     expect(overloadedAt).toEqual([]);

@@ -38,6 +38,7 @@ export class ModelNode {
   readonly telemetry = new RecordingTelemetry();
   readonly shedder: LoadShedder;
   isAfterPause = false;
+  reachableMembers = 0;
   /** New connections come out of the kernel's queue, as fast as the node accepts them. */
   isBacklogged = false;
   readonly #accepts = { all: 0, backlogged: 0 };
@@ -60,6 +61,7 @@ export class ModelNode {
         accepts: () => ({ ...this.#accepts }),
         connections: () => this.#connections,
         isAfterPause: () => this.isAfterPause,
+        reachableMembers: () => this.reachableMembers,
         utilisation: () => Number(this.#freeAt > this.#clock.now()),
       },
     );
