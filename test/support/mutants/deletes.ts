@@ -54,7 +54,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     breaks: "a resynced data directory cannot pass on what was garbage-collected",
     checkers: ["no-resurrection", "regular", "convergence"],
     file: "src/node/wiring/ownership",
-    find: "onCopied: () => tombstoneGc.onCopied()",
+    find: "onCopied: () => this.tombstoneGc.onCopied()",
     replace: "onCopied: async () => {}",
   },
   "ballots-not-fenced": {
