@@ -85,12 +85,12 @@ export function warningsOf({ options, series }: Results): readonly string[] {
 }
 
 function runText(results: Results): string {
-  const { cores, cpu, node, commit, at } = results.machine;
+  const { cores, cpu, node } = results.machine;
   const programs = [`Node.js ${node.slice(1)}`, ...results.versions].join(", ");
   const warnings = warningsOf(results);
   const verdict = warnings.length === 0 ? "The run was undisturbed" : `**${warnings.join(" ")}**`;
   return [
-    `Measured on ${at.slice(0, 10)} at commit ${commit}, on ${cores} cores of an ${cpu}, with ${programs}.`,
+    `Measured on ${cores} cores of an ${cpu}, with ${programs}.`,
     warnings.length === 0 ? `${verdict}, and no call failed.` : `${verdict} No call failed.`,
   ].join("\n");
 }

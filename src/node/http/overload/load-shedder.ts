@@ -132,7 +132,7 @@ export class LoadShedder {
     const lane = this.#laneOf(kind, slots);
     if (!this.#connections.areScarce) return lane.isFullFor(user, { keysMax: Infinity, waitMs });
     // A refusal frees a connection, which costs both sides far less than opening another. A request on a new one has
-    // already waited in the kernel, and its caller may be gone.
+    // already waited to be read, and its caller may be gone.
     const keysMax = reusesConnection ? this.#modules.connections() / 3 : lane.limit.keys / 2;
     return lane.isFullFor(user, { keysMax: Math.max(LANES[kind].min, keysMax), waitMs });
   }
