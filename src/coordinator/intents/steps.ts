@@ -1,20 +1,23 @@
 import { assert } from "../../core/assert.ts";
 import { bucketNotFound } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
-import type { WriteId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import type { Step, StepResult } from "../../core/messages/transaction-step.ts";
+import {
+  actionOfStep,
+  NO_WRITE_IDENTITY,
+  type Step,
+  type StepResult,
+} from "../../core/messages/transaction-step.ts";
 import {
   bucketOfRecordKey,
   isPlacedBy,
   partitionOfRecordKey,
   type RecordKey,
 } from "../../core/record-key.ts";
-import { writeIdentity } from "../../core/version/write-identity.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { type LeaseModules, checkLease } from "../admission/config-guard.ts";
-import { after, type Caller } from "../engine/caller.ts";
+import { after, promised, type Caller } from "../engine/caller.ts";
 import { Deadline } from "../engine/deadline.ts";
 import { Forward, KeyLockedError, type ForwardResult } from "../forwarding/forward.ts";
 import type { ForwardModules, ForwardPlan } from "../forwarding/forward-plan.ts";
@@ -24,8 +27,6 @@ import { proposingOrder } from "../engine/replica-order.ts";
 const FIRST_TRY_MS = 1_000;
 const FAILURES_MAX = 3;
 const PAUSE_MS = 10;
-/** The write id of steps that stage no write. */
-const NO_WRITE_ID = "step" as WriteId;
 
 export interface StepModules extends ForwardModules, LeaseModules {}
 
@@ -58,7 +59,7 @@ export type StepWrite = Pick<
 const NO_WRITE: StepWrite = {
   content: undefined,
   ttlSeconds: undefined,
-  identity: writeIdentity({ writeId: NO_WRITE_ID, content: undefined, ttlSeconds: undefined }),
+  identity: NO_WRITE_IDENTITY,
 };
 
 interface StepRequest {
@@ -73,16 +74,26 @@ interface StepRequest {
  * Runs one step of a transaction (a lock, a commit or a release, for example) on one key. The step is forwarded to the
  * key's proposer, which makes it one Paxos proposal. Steps are idempotent, so one without a response is sent again.
  *
- * @throws KvError of the last try; `bucket-not-found` for a `lock` or a `reject` in a removed bucket
+ * It fails with the KvError of the last try; with `bucket-not-found` for a `lock` or a `reject` in a removed bucket.
+ *
+ * @param caller must not throw, or the step would count as failed
  */
+export function startStep(
+  request: StepRequest,
+  scope: StepScope,
+  modules: StepModules,
+  caller: Caller<StepResult>,
+): void {
+  new StepRun(request, scope, modules, caller).send("first");
+}
+
+/** {@link startStep} for `async` code. */
 export function runStep(
   request: StepRequest,
   scope: StepScope,
   modules: StepModules,
 ): Promise<StepResult> {
-  return new Promise((resolve, reject) =>
-    new StepRun(request, scope, modules, { resolve, reject }).send("first"),
-  );
+  return promised((caller) => startStep(request, scope, modules, caller));
 }
 
 /** The tries of one step. It is the caller of each one's `Forward`. */
@@ -230,9 +241,7 @@ function planOf(
     ttlSeconds,
     keepTtl,
     update,
-    // After a try without a response, `read` lets `forward` try the next replica, whereas `write` makes it report an
-    // unknown outcome, because the client's write may have been staged.
-    action: step.kind === "lock" && step.writes ? "write" : "read",
+    action: actionOfStep(step),
     attempt: 1,
     context: undefined,
     condition: undefined,

@@ -23,7 +23,15 @@ import { errorBytes, parseError, parseJson } from "./error.ts";
 import { encodeSized } from "./key-group.ts";
 import { lastRegister } from "./vote.ts";
 import type { LockState } from "../version/strong/intent-list.ts";
-import type { Step, StepResult } from "./transaction-step.ts";
+import {
+  readSizedJson,
+  readStep,
+  readStepResult,
+  writeBareJson,
+  writeStep,
+  writeStepResult,
+} from "./step-codec.ts";
+import { actionOfStep, NO_WRITE_IDENTITY, type Step, type StepResult } from "./transaction-step.ts";
 
 // The `forward` request and its response. A write to a `siblings` or `strong` key must run on one replica of the key,
 // its sequencer, which orders that key's writes. A coordinator forwards the whole write to it, and gets the result.
@@ -76,6 +84,8 @@ export interface SequencerRequest {
    * update are then only staged, until the commit. Needs the feature `transactions`.
    */
   readonly step?: Step | undefined;
+  /** The step travels as JSON, because one side lacks the feature `binary-steps`. So must its result. */
+  readonly usesJson?: boolean | undefined;
 }
 
 /** The result of the write on the sequencer. */
@@ -96,7 +106,12 @@ export type SequencerResponse =
    */
   | { readonly kind: "unmet"; readonly acked: number; readonly record: StrongRecord | undefined }
   /** `locks` is the key's state after the proposal. It is not sent, so only the sequencer itself has it. */
-  | { readonly kind: "step"; readonly result: StepResult; readonly locks?: LockState }
+  | {
+      readonly kind: "step";
+      readonly result: StepResult;
+      readonly locks?: LockState;
+      readonly usesJson?: boolean;
+    }
   /** A transaction holds the key, and nothing was written. */
   | { readonly kind: "locked"; readonly locks?: LockState }
   | { readonly kind: "failed"; readonly error: KvError };
@@ -126,7 +141,8 @@ const SENT_AFTER_BIAS_MS = 2 ** 48;
 
 /**
  * The action has no field on the wire. A read or a repair is sent as a write whose condition no key can meet:
- * `If-Match` with no ETag, which the HTTP API rejects, or with `"none"`. `actionOf` reverses this.
+ * `If-Match` with no ETag, which the HTTP API rejects, or with `"none"`. `actionOf` reverses this. A binary step
+ * implies its action.
  */
 const CONDITIONS: Readonly<Record<Exclude<SequencerAction, "write">, Condition>> = {
   read: { ifMatch: [] },
@@ -138,10 +154,12 @@ const CONDITIONS: Readonly<Record<Exclude<SequencerAction, "write">, Condition>>
 const RESULT_WRITTEN = 3;
 const RESULT_FAILED = 5;
 const RESULT_UNMET = 6;
-const RESULT_STEP = 10;
+const RESULT_JSON_STEP = 10;
 const RESULT_LOCKED = 12;
+const RESULT_STEP = 14;
 /** In place of the length of an update: a step follows, and then the update. */
-const STEP_MARK = 0xffff;
+const STEP_MARK = 0xfffe;
+const JSON_STEP_MARK = 0xffff;
 
 /**
  * Appends what follows the key. Sizes are in bytes:
@@ -157,10 +175,10 @@ const STEP_MARK = 0xffff;
  * The checksum is needed because the value is not yet part of a record, which has its own.
  */
 export function encodeSequencerRequest(writer: ByteWriter, request: SequencerRequest): void {
-  const { action, content, ttlSeconds, context, sentAfter } = request;
-  const condition = action === "write" ? request.condition : CONDITIONS[action];
-  const withEffects =
-    request.withEffects === true || (request.update ?? request.step) !== undefined;
+  const { action, content, ttlSeconds, context, sentAfter, step, usesJson = false } = request;
+  const isImplied = action === "write" || (step !== undefined && !usesJson);
+  const condition = isImplied ? request.condition : CONDITIONS[action];
+  const withEffects = request.withEffects === true || (request.update ?? step) !== undefined;
   const start = writer.length;
   writer.u8(flagsOf(request, condition, withEffects));
   const secondFlags = secondFlagsOf(request);
@@ -174,7 +192,9 @@ export function encodeSequencerRequest(writer: ByteWriter, request: SequencerReq
   if (request.expiresBy !== undefined) writer.u64(request.expiresBy);
   if (context !== undefined) writeContext(writer, context);
   if (condition !== undefined) writeJson(writer, condition);
-  if (request.step !== undefined) writeStep(writer, request.step);
+  if (step !== undefined) writer.u16(usesJson ? JSON_STEP_MARK : STEP_MARK);
+  if (step !== undefined && usesJson) encodeSized(writer, step, writeBareJson);
+  else if (step !== undefined) writeStep(writer, step);
   if (withEffects) writeJson(writer, request.update);
   if (content !== undefined) writer.bytes(content.value);
   writeChecksum(writer, request.key, start);
@@ -232,16 +252,23 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   const expiresBy = secondFlags & SECOND_FLAG_EXPIRES_BY ? reader.u64() : undefined;
   const context = flags & FLAG_CONTEXT ? readContext(reader) : undefined;
   const sentCondition = flags & FLAG_CONDITION ? (readJson(reader) as Condition) : undefined;
-  const step = withEffects ? readStep(reader) : undefined;
-  const update = withEffects ? (readJson(reader) as Update | undefined) : undefined;
-  const action = sentCondition === undefined ? "write" : actionOf(sentCondition);
+  const markOrLength = withEffects ? reader.u16() : 0;
+  const usesJson = markOrLength === JSON_STEP_MARK ? true : undefined;
+  const step = readMarkedStep(reader, markOrLength);
+  const update = readJson(reader, step ? reader.u16() : markOrLength) as Update | undefined;
+  const action = step === undefined ? actionOf(sentCondition) : actionOfStep(step);
   const condition = action === "write" ? sentCondition : undefined;
   let content: Content | undefined;
   if (flags & FLAG_NO_CONTENT) reader.finish();
   else content = { value: copyBytes(reader.rest()), contentType, contentEncoding };
   const durability = flags & FLAG_ASYNC ? "async" : "sync";
   const keepTtl = secondFlags & SECOND_FLAG_KEEP_TTL ? true : undefined;
-  const identity = writeIdentity({ writeId, content, ttlSeconds, keepTtl, update });
+  const isBare =
+    writeId === NO_WRITE_IDENTITY.writeId &&
+    (content ?? ttlSeconds ?? keepTtl ?? update) === undefined;
+  const identity = isBare
+    ? NO_WRITE_IDENTITY
+    : writeIdentity({ writeId, content, ttlSeconds, keepTtl, update });
   return {
     action,
     key,
@@ -260,6 +287,7 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
     isRetry: sentAfter === undefined ? undefined : (secondFlags & SECOND_FLAG_RETRY) !== 0,
     mustNotGrow: secondFlags & SECOND_FLAG_MUST_NOT_GROW ? true : undefined,
     step,
+    usesJson,
   };
 }
 
@@ -272,7 +300,7 @@ function ttlUnitMs(withEffects: boolean): number {
  *
  *     written   timestamp, 8 | acked, 1 | context | [effects]
  *     unmet     acked, 1 | [record]
- *     step      the result, as JSON
+ *     step      the result
  *     locked    nothing
  *     failed    the error
  */
@@ -292,9 +320,8 @@ export function encodeSequencerResult(writer: ByteWriter, response: SequencerRes
     return;
   }
   if (response.kind === "step") {
-    writer.u8(RESULT_STEP);
-    writer.utf8(JSON.stringify(response.result));
-    return;
+    writer.u8(response.usesJson === true ? RESULT_JSON_STEP : RESULT_STEP);
+    return (response.usesJson === true ? writeBareJson : writeStepResult)(writer, response.result);
   }
   if (response.kind === "locked") return writer.u8(RESULT_LOCKED);
   writer.u8(RESULT_FAILED);
@@ -321,24 +348,17 @@ export function decodeSequencerResult(
     return { kind: "ok", value: { kind: "unmet", acked, record: lastRegister(reader, key) } };
   }
   if (kind === RESULT_STEP)
+    return { kind: "ok", value: { kind: "step", result: readStepResult(reader) } };
+  if (kind === RESULT_JSON_STEP)
     return { kind: "ok", value: { kind: "step", result: parseJson(reader.rest()) as StepResult } };
   if (kind === RESULT_LOCKED) return { kind: "ok", value: { kind: "locked" } };
   if (kind !== RESULT_FAILED) return decodeFailure(reader, kind);
   return { kind: "ok", value: { kind: "failed", error: parseError(reader.rest()) } };
 }
 
-/** A commit step lists up to 100 keys, which can exceed the 64 KiB of `writeJson`, so its length takes four bytes. */
-function writeStep(writer: ByteWriter, step: Step): void {
-  writer.u16(STEP_MARK);
-  encodeSized(writer, JSON.stringify(step), (to, json) => to.utf8(json));
-}
-
-function readStep(reader: ByteReader): Step | undefined {
-  const { at, source } = reader;
-  // Peek for `STEP_MARK`. Without it, these two bytes are the length of the update.
-  if (source[at] !== 0xff || source[at + 1] !== 0xff) return undefined;
-  reader.skip(2);
-  return parseJson(reader.bytes(reader.u32())) as Step;
+function readMarkedStep(reader: ByteReader, mark: number): Step | undefined {
+  if (mark === STEP_MARK) return readStep(reader);
+  return mark === JSON_STEP_MARK ? (readSizedJson(reader) as Step) : undefined;
 }
 
 /** A length of two bytes, then the JSON. Length 0 stands for undefined. */
@@ -348,13 +368,12 @@ function writeJson(writer: ByteWriter, value: object | undefined): void {
   writer.bytes(bytes);
 }
 
-function readJson(reader: ByteReader): unknown {
-  const length = reader.u16();
+function readJson(reader: ByteReader, length = reader.u16()): unknown {
   return length === 0 ? undefined : parseJson(reader.bytes(length));
 }
 
-function actionOf(condition: Condition): SequencerAction {
-  if (condition.ifMatch?.length === 0) return "read";
+function actionOf(condition: Condition | undefined): SequencerAction {
+  if (condition?.ifMatch?.length === 0) return "read";
   return isRepair(condition) ? "repair" : "write";
 }
 

@@ -1,8 +1,10 @@
 import type { HlcTimestamp } from "../hlc.ts";
+import type { WriteId } from "../ids.ts";
 import type { KnownWrite } from "../version/recent-writes.ts";
 import { namesVersion, type Condition } from "../version/strong/condition.ts";
 import { attemptOf, type Intent, type KeyText } from "../version/strong/intent.ts";
 import type { Claim } from "../version/strong/intent-list.ts";
+import { writeIdentity } from "../version/write-identity.ts";
 
 // The steps that a transaction's coordinator sends to the proposers of its keys.
 //
@@ -11,7 +13,7 @@ import type { Claim } from "../version/strong/intent-list.ts";
 // intents on the other keys, the secondaries, are released. See docs/design/019-transactions.md.
 
 /**
- * One atomic change of a register on behalf of a transaction. It travels as JSON in a `SequencerRequest`, which also
+ * One atomic change of a register on behalf of a transaction. It travels in a `SequencerRequest`, which also
  * has the write id and the value. Every step may be repeated, and may arrive at any later time.
  */
 export type Step = LockStep | CommitStep | ReleaseStep | ForgetStep | QueryStep | RejectStep;
@@ -142,6 +144,21 @@ export interface StepResult {
    * history does not reach back far enough.
    */
   readonly earlier?: KnownWrite | "absent" | "in-doubt" | "forgotten" | undefined;
+}
+
+/** Of the steps that carry no write. */
+export const NO_WRITE_IDENTITY = writeIdentity({
+  writeId: "step" as WriteId,
+  content: undefined,
+  ttlSeconds: undefined,
+});
+
+/**
+ * After a try without a response, a `read` may go to the next replica. A `write` has an unknown outcome then, because
+ * the client's write may have been staged.
+ */
+export function actionOfStep(step: Step): "read" | "write" {
+  return step.kind === "lock" && step.writes ? "write" : "read";
 }
 
 /**

@@ -129,8 +129,8 @@ export const FEATURES = {
   transactions: { since: "0.8.0", sent: "final" },
   /** A register may hold several intents: shared locks, tickets and commit records (`version/strong/intent.ts`). */
   "shared-intents": { since: "0.9.0", sent: "final" },
-  /** A `forward-many` may carry the steps of transactions. */
-  "step-groups": { since: "0.10.0", sent: "known" },
+  /** The steps of transactions are binary (`messages/step-codec.ts`), and a `forward-many` may carry them. */
+  "binary-steps": { since: "0.10.0", sent: "known" },
   /** Peers remember that a node ran with `--accept-data-loss`: `node/cluster/resync/consent.ts`. */
   "single-consent": { since: "0.9.0", sent: "known" },
   /** A put keeps its key's expiry: `keepTtl` in `messages/sequencer.ts`. */

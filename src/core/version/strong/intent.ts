@@ -152,15 +152,26 @@ export function writeIntent(writer: ByteWriter, intent: Intent): void {
   writer.u64(intent.overdueAtMs);
   writer.u32(intent.configVersion);
   writer.u64(intent.timestamp);
-  const keys = keysIn(intent);
+  writeKeyTexts(writer, keysIn(intent));
+  const staged = intent.kind === "pending" ? intent.staged : undefined;
+  writer.u32(staged?.bytes.length ?? 0);
+  if (staged !== undefined) writer.bytes(staged.bytes);
+}
+
+export function writeKeyTexts(writer: ByteWriter, keys: readonly KeyText[]): void {
   writer.u8(keys.length);
   for (const key of keys) {
     writer.u16(key.length);
     writer.text(key);
   }
-  const staged = intent.kind === "pending" ? intent.staged : undefined;
-  writer.u32(staged?.bytes.length ?? 0);
-  if (staged !== undefined) writer.bytes(staged.bytes);
+}
+
+export function readKeyTexts(reader: ByteReader): readonly KeyText[] {
+  const count = reader.u8();
+  // The first `push` would reserve space for 17 keys.
+  const keys = count === 0 ? [] : [reader.text(reader.u16()) as KeyText];
+  while (keys.length < count) keys.push(reader.text(reader.u16()) as KeyText);
+  return keys;
 }
 
 /** The size of what {@link writeIntent} writes. The terms are in the order of its layout. */
@@ -191,10 +202,7 @@ export function readIntent(
   const overdueAtMs = reader.u64();
   const configVersion = reader.u32();
   const timestamp = reader.u64() as HlcTimestamp;
-  const count = reader.u8();
-  // The first `push` would reserve space for 17 keys.
-  const keys = count === 0 ? [] : [reader.text(reader.u16()) as KeyText];
-  while (keys.length < count) keys.push(reader.text(reader.u16()) as KeyText);
+  const keys = readKeyTexts(reader);
   const length = reader.u32();
   const bytes = length === 0 ? EMPTY_BYTES : reader.bytes(length);
   if (kind === KIND_COMMITTED)

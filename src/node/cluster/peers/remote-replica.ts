@@ -158,7 +158,8 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnResponse<SequencerResponse>,
     span?: Span,
   ): void {
-    const forward = this.#onPeerClock(request);
+    const translated = this.#onPeerClock(request);
+    const forward = this.#needsJson(request) ? { ...translated, usesJson: true } : translated;
     this.#sendIfMet(
       { kind: "forward", forward },
       deadline,
@@ -173,8 +174,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<SequencerResponse>,
     span?: Span,
   ): void {
-    const peer = this.#modules.membership.nodeInfoOf(this.#node);
-    if (requests[0]?.step !== undefined && !isKnownTo(peer, "step-groups"))
+    if (this.#needsJson(requests[0]))
       return sequenceEach(this, { requests, deadline, span }, this.#modules.clock, onResponse);
     this.#sendIfMet(
       { kind: "forward-many", requests: requests.map((request) => this.#onPeerClock(request)) },
@@ -182,6 +182,12 @@ export class RemoteReplica implements PeerHandler, Sequencer {
       this.#watchingForShutdown(onResponse),
       span,
     );
+  }
+
+  /** Release 0.9.0 takes the steps of transactions one at a time, and as JSON. */
+  #needsJson(request: SequencerRequest | undefined): boolean {
+    if (request?.step === undefined) return false;
+    return !isKnownTo(this.#modules.membership.nodeInfoOf(this.#node), "binary-steps");
   }
 
   /**

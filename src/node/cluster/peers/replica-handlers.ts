@@ -2,7 +2,8 @@ import type { Mode } from "../../../core/buckets/bucket.ts";
 import type { HlcTimestamp } from "../../../core/hlc.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import { keyWatermark } from "../../../core/mirror/mirror.ts";
-import type { OnGroupResponse, ReplicaResponse } from "../../../core/response.ts";
+import type { SequencerResponse } from "../../../core/messages/sequencer.ts";
+import type { OnGroupResponse, OnResponse, ReplicaResponse } from "../../../core/response.ts";
 import type { PeerHandler } from "../../../ports/peer-handler.ts";
 import type { Sequencer } from "../../../ports/sequencer.ts";
 import type { FutureTimestamps } from "../membership/future-timestamps.ts";
@@ -62,7 +63,7 @@ export function replicaHandlers({
       replica.accept(request, deadline, respond, span);
     },
     forward: ({ forward }, { deadline, respond, span }) =>
-      sequencer.sequence(forward, deadline, respond, span),
+      sequencer.sequence(forward, deadline, forward.usesJson ? withJson(respond) : respond, span),
     // Waits in the queue of a key that is used as a lock.
     turn: ({ turn }, { deadline, respond }) => sequencer.turn(turn, deadline, respond),
     list: ({ list }, { deadline, respond }) => replica.list(list, deadline, respond),
@@ -99,6 +100,14 @@ function groupResponder<T>({
   return (group) => {
     if (group.kind !== "ok" || !group.value.some(isRefused)) return respond(group);
     respond({ kind: "ok", value: group.value.map((one) => decodableBy(sender, one)) });
+  };
+}
+
+/** The sender of a step in JSON reads only that. */
+function withJson(respond: OnResponse<SequencerResponse>): OnResponse<SequencerResponse> {
+  return (response) => {
+    if (response.kind !== "ok" || response.value.kind !== "step") return respond(response);
+    respond({ kind: "ok", value: { ...response.value, usesJson: true } });
   };
 }
 

@@ -52,21 +52,21 @@ test("a key that is busy for 400 ms delays the other transactions of its message
   expect(lockedKeys(cluster, keys)).toEqual([]);
 });
 
-test.skipIf(!needsPreviousReleases())(
-  "a proposer of release 0.9.0 gets each step alone",
-  async () => {
-    const old = await previousReleaseNode(RELEASE_0_9_0);
-    const { cluster, keys, send } = await open({
-      programs: { 1: old, 2: old, 3: old },
-      options: { finaliseAfterMs: 0 },
-    });
-    await cluster.untilFinalised();
-    await cluster.run(cluster.node(1).stop());
-    cluster.node(1).program = Node;
-    await cluster.run(cluster.node(1).start());
-    await cluster.time.advance(2_000);
-    await cluster.run(Promise.all(send()));
-    expect(cluster.requests.filter(({ kind }) => kind === "forward")).toHaveLength(40);
-    expect(new Set(await cluster.run(readAll(cluster.node(3), keys)))).toEqual(new Set(["v"]));
-  },
-);
+test.skipIf(!needsPreviousReleases()).each([
+  { old: "proposer", upgraded: 1 },
+  { old: "coordinator", upgraded: 2 },
+])("with a $old of release 0.9.0, each step travels alone and as JSON", async ({ upgraded }) => {
+  const old = await previousReleaseNode(RELEASE_0_9_0);
+  const { cluster, keys, send } = await open({
+    programs: { 1: old, 2: old, 3: old },
+    options: { finaliseAfterMs: 0 },
+  });
+  await cluster.untilFinalised();
+  await cluster.run(cluster.node(upgraded).stop());
+  cluster.node(upgraded).program = Node;
+  await cluster.run(cluster.node(upgraded).start());
+  await cluster.time.advance(2_000);
+  await cluster.run(Promise.all(send()));
+  expect(cluster.requests.filter(({ kind }) => kind === "forward")).toHaveLength(40);
+  expect(new Set(await cluster.run(readAll(cluster.node(3), keys)))).toEqual(new Set(["v"]));
+});
