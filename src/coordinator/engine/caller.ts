@@ -27,6 +27,61 @@ export function finishWith<R>(result: Promise<R>, caller: Caller<R>): void {
   after(result, (value) => caller.resolve(value), caller);
 }
 
+/** A caller that goes on with `next`. A rejection, or an error that `next` throws, goes to `caller`. */
+export function andThen<T>(
+  next: (value: T) => void,
+  caller: Pick<Caller<never>, "reject">,
+): Caller<T> {
+  return {
+    resolve(value) {
+      try {
+        next(value);
+      } catch (error) {
+        caller.reject(error);
+      }
+    },
+    reject: (error) => caller.reject(error),
+  };
+}
+
+/** Starts an operation for each item, and ends when all have. It is rejected with the first failed item's error. */
+export function startAll<I, R>(
+  items: readonly I[],
+  start: (item: I, caller: Caller<R>) => void,
+  caller: Caller<readonly R[]>,
+): void {
+  const results: R[] = [];
+  let failure: { readonly at: number; readonly error: unknown } | undefined;
+  // One more, so that it cannot end while items are still being started.
+  let pending = items.length + 1;
+  const endOne = (): void => {
+    if (--pending > 0) return;
+    if (failure === undefined) caller.resolve(results);
+    else caller.reject(failure.error);
+  };
+  items.forEach((item, at) => {
+    const resolve = (result: R): void => {
+      results[at] = result;
+      endOne();
+    };
+    const reject = (error: unknown): void => {
+      if (failure === undefined || at < failure.at) failure = { at, error };
+      endOne();
+    };
+    try {
+      start(item, { resolve, reject });
+    } catch (error) {
+      reject(error);
+    }
+  });
+  endOne();
+}
+
+/** Like `Promise.all`, but nothing is still running when it rejects. */
+export function awaitAll<T>(promises: readonly Promise<T>[]): Promise<readonly T[]> {
+  return promised((caller) => startAll(promises, finishWith<T>, caller));
+}
+
 /** A caller that converts the result and passes it on. An error that `convert` throws is passed on too. */
 export class Converting<T, R> implements Caller<T> {
   readonly #caller: Caller<R>;

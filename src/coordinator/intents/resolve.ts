@@ -5,9 +5,11 @@ import {
   keyTextOf,
   type CommitRecord,
   type Intent,
+  type KeyText,
   type PendingIntent,
 } from "../../core/version/strong/intent.ts";
-import { runStep, type StepModules, type StepScope } from "./steps.ts";
+import { promised, startAll, type Caller } from "../engine/caller.ts";
+import { runStep, startStep, type StepModules, type StepScope } from "./steps.ts";
 
 // Ends a transaction from one of its intents, when its coordinator is slow or has failed. Writers that wait for a key,
 // readers and a background job all do this. One key of a transaction is its primary, and the others are secondaries. A
@@ -56,7 +58,7 @@ export async function resolveIntent(
   if (isSecondary && record?.secondaries.includes(keyTextOf(key)) !== true)
     await runStep({ key, step: { kind: "release", id } }, scope, modules);
   if (record === undefined) return;
-  await releaseCommitted(record, scope, modules);
+  await promised((caller) => releaseCommitted(record, scope, modules, caller));
   if (await forgetCommit(primary, record, scope, modules)) resolved.with("completed").add();
 }
 
@@ -83,18 +85,17 @@ export async function releaseIfEnded(
   return "released";
 }
 
-/**
- * Gives every secondary key its new version.
- *
- * @throws KvError if a key may still lack it
- */
-export async function releaseCommitted(
+/** Gives every secondary key its new version. It fails with a KvError if a key may still lack it. */
+export function releaseCommitted(
   { id, timestamp: committedAt, secondaries }: CommitRecord,
   scope: StepScope,
   modules: StepModules,
-): Promise<void> {
+  caller: Caller<unknown>,
+): void {
   const step = { kind: "release", id, committedAt } as const;
-  await awaitAll(secondaries.map((key) => runStep({ key: keyOfText(key), step }, scope, modules)));
+  const release = (key: KeyText, onEnd: Caller<unknown>): void =>
+    startStep({ key: keyOfText(key), step }, scope, modules, onEnd);
+  startAll(secondaries, release, caller);
 }
 
 /**
@@ -126,9 +127,4 @@ export function commitRecordOf(id: string, intent: Intent | undefined): CommitRe
 export function leaveToRecovery(error: unknown): undefined {
   if (error instanceof KvError) return undefined;
   throw error;
-}
-
-/** Like `Promise.all`, but no step is still running when it rejects. */
-export function awaitAll<T>(steps: readonly Promise<T>[]): Promise<readonly T[]> {
-  return Promise.all(steps).catch(() => Promise.allSettled(steps).then(() => Promise.all(steps)));
 }

@@ -4,19 +4,33 @@ import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import type { CommitStep, LockStep, StepResult } from "../../core/messages/transaction-step.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { checkNetGrowth } from "../../core/usage/quota.ts";
-import { keyTextOf, wideName, type CommitRecord } from "../../core/version/strong/intent.ts";
-import { sleep } from "../../ports/clock.ts";
+import {
+  keyTextOf,
+  wideName,
+  type CommitRecord,
+  type PendingIntent,
+  type Ticket,
+} from "../../core/version/strong/intent.ts";
+import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Admission } from "../admission/admission.ts";
 import {
-  awaitAll,
+  after,
+  andThen,
+  Converting,
+  finishWith,
+  promised,
+  startAll,
+  type Caller,
+} from "../engine/caller.ts";
+import {
   commitRecordOf,
   forgetCommit,
   leaveToRecovery,
   releaseCommitted,
 } from "../intents/resolve.ts";
-import { runStep, type StepModules } from "../intents/steps.ts";
+import { runStep, startStep, type StepModules } from "../intents/steps.ts";
 import { KeyLockedError } from "../forwarding/forward.ts";
-import { keysBeforeLock, lockSecondaries, type LockMode } from "./lock-order.ts";
+import { keysBeforeLock, lockSecondaries, type LockCaller, type LockMode } from "./lock-order.ts";
 import type { AttemptEnd, Participant, TransactionPlan } from "./plan.ts";
 import { hasDistantQuorum, prepareAhead } from "./prepare-ahead.ts";
 import type { Strategy } from "./strategy.ts";
@@ -59,6 +73,8 @@ interface AttemptOptions {
   /** The previous attempt's {@link Attempt.releaseMs}, or 0. */
   readonly releaseMs: number;
   readonly strategy: Strategy;
+  /** Runs when all keys are locked, for an atomic read. A commit proves that they stayed locked. */
+  readonly whileLocked: (() => Promise<void>) | undefined;
 }
 
 export interface AttemptModules extends StepModules {
@@ -68,9 +84,13 @@ export interface AttemptModules extends StepModules {
 /**
  * One attempt to lock the keys of a transaction and to commit it. A request may make several (`run-transaction.ts`). An
  * "earlier attempt" is any with the same write id, whether of this request or of another that the client has sent.
+ *
+ * It is a state machine, which the results of its steps advance: `start` locks the primary, then come
+ * `#lockSecondaries`, `#onLocked`, `#commit`, `#onCommitResult` and `#complete`. Every path leads to `#end`. Waits out
+ * of lock order, and the commit of a ticket, which may wait too, are `async`.
  */
-export class Attempt {
-  /** Whether it may have committed, whatever `run` returns or throws. */
+export class Attempt implements Caller<AttemptEnd> {
+  /** Whether it may have committed, however it ends. */
   mayHaveCommitted = false;
   /** The anchor has ruled out an earlier commit. Otherwise a check may have failed only because of its writes. */
   hasNoEarlierCommit = false;
@@ -85,6 +105,9 @@ export class Attempt {
   readonly #patienceMs: number;
   readonly #restarts: number;
   readonly #strategy: Strategy;
+  readonly #whileLocked: AttemptOptions["whileLocked"];
+  /** undefined unless it is running. */
+  #caller: Caller<AttemptEnd> | undefined;
   /**
    * The id of its intents. It starts as `name/`, and the primary's proposer appends a hash of its ballot. So if a
    * delayed copy of the lock step arrives after an abort, it places another id, which the commit step does not match.
@@ -103,11 +126,12 @@ export class Attempt {
   readonly #growthBytes = new Map<RecordKey, number>();
 
   constructor(
-    { name, patienceMs, releaseMs, restarts, strategy }: AttemptOptions,
+    { name, patienceMs, releaseMs, restarts, strategy, whileLocked }: AttemptOptions,
     plan: TransactionPlan,
     modules: AttemptModules,
   ) {
     this.#strategy = strategy;
+    this.#whileLocked = whileLocked;
     this.#id = `${strategy.order === "wide" ? wideName(plan.beganAtMs, name) : name}/`;
     this.#patienceMs = patienceMs;
     this.#restarts = restarts;
@@ -116,27 +140,66 @@ export class Attempt {
     this.#modules = modules;
   }
 
+  /** It fails with a KvError if a key is unavailable, or stays locked for too long. */
+  start(caller: Caller<AttemptEnd>): void {
+    const { primary, claim, order } = this.#strategy;
+    this.#caller = caller;
+    const mode = claim === "try" ? "try" : "wait";
+    const onPrimary = this.#unlessEnded(() => this.#lockSecondaries());
+    const distant = this.#restarts === 0 && order === "parallel" ? this.#distantSecondaries() : [];
+    if (distant.length === 0) return this.#lock(primary, mode, onPrimary);
+    const locking = promised<AttemptEnd | undefined>((onEnd) => this.#lock(primary, mode, onEnd));
+    this.#preparing = prepareAhead(distant, locking, this.#plan, this.#modules);
+    // It is awaited only when the attempt ends.
+    this.#preparing.catch(() => undefined);
+    finishWith(locking, onPrimary);
+  }
+
+  resolve(end: AttemptEnd): void {
+    this.#end((caller) => caller.resolve(end));
+  }
+
+  reject(error: unknown): void {
+    this.#end((caller) => caller.reject(error));
+  }
+
   /**
-   * @param whileLocked runs when all keys are locked, for an atomic read. A commit proves that they stayed locked.
-   * @throws KvError if a key is unavailable, or stays locked for too long
+   * Drops the attempt's intents, and then reports. Invariant: once it may have committed, it drops none here, because a
+   * secondary would lose its part of the transaction.
    */
-  async run(whileLocked?: () => Promise<void>): Promise<AttemptEnd> {
-    const { admission, buggify, clock } = this.#modules;
-    try {
-      const end = await this.#lockAll();
-      if (end !== undefined) return end;
-      checkNetGrowth(this.#growthBytes);
-      await whileLocked?.();
-      // Fault injection in simulations: a slow coordinator, which uses up most of its time while it holds the locks.
-      if (buggify("pause-before-commit"))
-        await sleep(clock, Math.max(0, (this.#plan.locksUntil - clock.now()) * 0.9));
-      if (this.#isTooLateToCommit()) throw outOfTime();
-      return await this.#commit();
-    } finally {
-      if (!this.mayHaveCommitted) await this.#release([...this.#possiblyLocked]);
+  #end(report: (caller: Caller<AttemptEnd>) => void): void {
+    const caller = this.#caller;
+    assert(caller !== undefined, "an attempt ends once");
+    this.#caller = undefined;
+    const onReleased = (): void => {
       const preparing = this.#preparing;
-      if (preparing !== undefined) await admission.runInBackground(() => preparing);
-    }
+      if (preparing === undefined) return report(caller);
+      after(
+        this.#modules.admission.runInBackground(() => preparing),
+        () => report(caller),
+        caller,
+      );
+    };
+    if (this.mayHaveCommitted) onReleased();
+    else this.#release([...this.#possiblyLocked], andThen(onReleased, caller));
+  }
+
+  /** A caller of locks that goes on with `next` if they are all placed. */
+  #unlessEnded(next: () => void): LockCaller {
+    return andThen((end) => (end === undefined ? next() : this.resolve(end)), this);
+  }
+
+  #onLocked(): void {
+    const { buggify, clock } = this.#modules;
+    checkNetGrowth(this.#growthBytes);
+    const onReady = (): void => {
+      if (!buggify("pause-before-commit")) return this.#commit();
+      // Fault injection in simulations: a slow coordinator, which uses up most of its time while it holds the locks.
+      const pauseMs = Math.max(0, (this.#plan.locksUntil - clock.now()) * 0.9);
+      after(sleep(clock, pauseMs), () => this.#commit(), this);
+    };
+    if (this.#whileLocked === undefined) onReady();
+    else after(this.#whileLocked(), onReady, this);
   }
 
   /** A commit that the deadline cuts short has an unknown outcome, whereas an abort is certain. */
@@ -147,37 +210,38 @@ export class Attempt {
     return until - now < FINISHING_STEPS * this.#fastestLockMs;
   }
 
-  /** @returns undefined if all keys are locked */
-  async #lockAll(): Promise<AttemptEnd | undefined> {
-    const { primary, claim, order } = this.#strategy;
-    const primaryLock = this.#lock(primary, claim === "try" ? "try" : "wait");
-    if (this.#restarts === 0 && order === "parallel") this.#prepareSecondaries(primaryLock);
-    const primaryEnd = await primaryLock;
-    if (primaryEnd !== undefined) return primaryEnd;
-    return lockSecondaries(this.#plan.participants, this.#strategy, (participant, mode) => {
-      const locking = this.#lock(participant, mode).catch((error: unknown) => {
-        if (error instanceof KeyLockedError && this.#givesUp(mode))
-          return this.#conflictAt(participant);
-        this.#hasFailed = true;
-        throw error;
-      });
-      return mode === "wait-once"
-        ? this.#outOfOrder(locking, () => this.#conflictAfterAbort())
-        : locking;
-    });
+  #lockSecondaries(): void {
+    const lock = (participant: Participant, mode: LockMode, caller: LockCaller): void => {
+      if (mode !== "wait-once") return this.#lockSecondary(participant, mode, caller);
+      const locking = promised<AttemptEnd | undefined>((onEnd) =>
+        this.#lockSecondary(participant, mode, onEnd),
+      );
+      finishWith(
+        this.#outOfOrder(locking, () => this.#conflictAfterAbort()),
+        caller,
+      );
+    };
+    const onEnd = this.#unlessEnded(() => this.#onLocked());
+    lockSecondaries(this.#plan.participants, this.#strategy, lock, onEnd);
   }
 
-  #prepareSecondaries(primaryLock: Promise<unknown>): void {
-    const distant = this.#plan.participants.filter(
+  #lockSecondary(participant: Participant, mode: LockMode, caller: LockCaller): void {
+    const reject = (error: unknown): void => {
+      if (error instanceof KeyLockedError && this.#givesUp(mode))
+        return caller.resolve(this.#conflictAt(participant));
+      this.#hasFailed = true;
+      caller.reject(error);
+    };
+    this.#lock(participant, mode, { resolve: (end) => caller.resolve(end), reject });
+  }
+
+  #distantSecondaries(): readonly Participant[] {
+    return this.#plan.participants.filter(
       (one) =>
         one !== this.#strategy.primary &&
         one.write !== undefined &&
         hasDistantQuorum(one, this.#modules.replicas),
     );
-    if (distant.length === 0) return;
-    this.#preparing = prepareAhead(distant, primaryLock, this.#plan, this.#modules);
-    // It is awaited only when the attempt ends.
-    this.#preparing.catch(() => undefined);
   }
 
   /**
@@ -221,8 +285,8 @@ export class Attempt {
     return mode === "wait-once" || this.#hasFailed;
   }
 
-  /** @returns undefined if the key has the attempt's lock or ticket now */
-  async #lock(participant: Participant, mode: LockMode): Promise<AttemptEnd | undefined> {
+  /** Places the attempt's lock or ticket on one key. */
+  #lock(participant: Participant, mode: LockMode, caller: LockCaller): void {
     const { primary, claim } = this.#strategy;
     const { anchor, beganAtMs, configVersion, contentHash, locksUntil, span, until } = this.#plan;
     const { key, condition, write } = participant;
@@ -256,22 +320,33 @@ export class Attempt {
       span,
     };
     const sentAt = this.#modules.clock.now();
-    const result = await runStep({ key, step, write, afterWait }, scope, this.#modules);
-    const { intent, growthBytes } = result;
-    if (intent === undefined || intent.kind === "committed" || !intent.id.startsWith(this.#id)) {
+    const onResult = new Converting(caller, (result: StepResult) => {
+      const { intent } = result;
+      if (intent !== undefined && intent.kind !== "committed" && intent.id.startsWith(this.#id)) {
+        this.#noteLock(participant, intent, result.growthBytes, sentAt);
+        return undefined;
+      }
       if (!mayStillRun) this.#possiblyLocked.delete(participant);
       return this.#refusalIn(result, participant) ?? this.#conflictAt(participant, result);
-    }
+    });
+    startStep({ key, step, write, afterWait }, scope, this.#modules, onResult);
+  }
+
+  #noteLock(
+    participant: Participant,
+    intent: PendingIntent | Ticket,
+    growthBytes: number | undefined,
+    sentAt: Instant,
+  ): void {
     this.#id = intent.id;
     this.passed.add(participant);
     this.#fastestLockMs = Math.min(this.#fastestLockMs, this.#modules.clock.now() - sentAt);
     // A ticket proves nothing: an earlier attempt may have one too, and commit with it.
-    if (intent.kind === "ticket") return undefined;
-    if (growthBytes !== undefined) this.#growthBytes.set(key, growthBytes);
+    if (intent.kind === "ticket") return;
+    if (growthBytes !== undefined) this.#growthBytes.set(participant.key, growthBytes);
     // The anchor is locked only if it knows of no earlier attempt.
-    this.hasNoEarlierCommit ||= step.isAnchor;
+    this.hasNoEarlierCommit ||= participant === this.#plan.anchor;
     if (intent.writes && intent.timestamp > this.#timestamp) this.#timestamp = intent.timestamp;
-    return undefined;
   }
 
   /** Why the key has refused a lock, or the commit of a ticket; undefined if it was only busy. */
@@ -291,42 +366,52 @@ export class Attempt {
     return { kind: "conflict", obstacle: isEarlier ? "earlier-key" : "later-key" };
   }
 
-  async #commit(): Promise<AttemptEnd> {
-    const [plan, modules, id] = [this.#plan, this.#modules, this.#id];
+  #commit(): void {
+    if (this.#isTooLateToCommit()) throw outOfTime();
+    const { clock } = this.#modules;
     const { primary, claim } = this.#strategy;
-    const others = plan.participants.filter((one) => one !== primary);
+    const others = this.#plan.participants.filter((one) => one !== primary);
     // The commit record lists only the written keys. The locks of keys that were only checked are just released.
     const secondaries = others.filter(({ write }) => write).map(({ key }) => keyTextOf(key));
     this.mayHaveCommitted = true;
-    const step = { kind: "commit", id, timestamp: this.#timestamp, secondaries } as const;
-    const sentAt = modules.clock.now();
-    const result = await (claim === "ticket"
-      ? this.#redeem(step)
-      : runStep({ key: primary.key, step }, plan, modules));
-    if (claim !== "ticket") this.commitMs = modules.clock.now() - sentAt;
-    const record = commitRecordOf(id, result.intent);
+    const step = { kind: "commit", id: this.#id, timestamp: this.#timestamp, secondaries } as const;
+    const sentAt = clock.now();
+    const onResult = andThen((result: StepResult) => {
+      if (claim !== "ticket") this.commitMs = clock.now() - sentAt;
+      this.#onCommitResult(step, result, others);
+    }, this);
+    if (claim === "ticket") finishWith(this.#redeem(step), onResult);
+    else startStep({ key: primary.key, step }, this.#plan, this.#modules, onResult);
+  }
+
+  #onCommitResult(step: CommitStep, result: StepResult, others: readonly Participant[]): void {
+    const { primary, claim } = this.#strategy;
+    const record = commitRecordOf(step.id, result.intent);
     // Only written secondaries need a commit record. Without any, none is stored, and `isApplied` is the only proof.
-    if (record === undefined && !result.isApplied) {
-      await this.#release(others);
-      return { kind: "lost" };
-    }
+    if (record === undefined && !result.isApplied)
+      return this.#release(
+        others,
+        andThen(() => this.resolve({ kind: "lost" }), this),
+      );
     if (record === undefined && claim === "ticket") {
-      assert(secondaries.length > 0, "the commit of a ticket leaves a commit record");
+      assert(step.secondaries.length > 0, "the commit of a ticket leaves a commit record");
       // The ticket was still there, and was removed. So no copy of the commit step has succeeded, or ever will.
       this.mayHaveCommitted = false;
       this.#possiblyLocked.delete(primary);
-      return this.#refusalIn(result, primary) ?? { kind: "conflict", obstacle: "commit" };
+      return this.resolve(
+        this.#refusalIn(result, primary) ?? { kind: "conflict", obstacle: "commit" },
+      );
     }
     // Listings, the change feed and mirrors do not see versions that are only staged. So the transaction is
     // acknowledged only once every key has its new version.
-    const finishing = [this.#release(others.filter(({ write }) => write === undefined))];
-    if (record !== undefined) finishing.push(this.#complete(record));
-    await awaitAll(finishing).catch((error: unknown) => {
-      if (!(error instanceof KvError)) throw error;
-      const detail = `the transaction has committed, but not all of its keys have confirmed it: ${error.message}`;
-      throw new KvError("write-unknown", detail, {}, { cause: error });
+    const checked = others.filter(({ write }) => write === undefined);
+    const timestamp = record?.timestamp ?? step.timestamp;
+    const parts = [(onEnd: Caller<void>) => this.#release(checked, onEnd)];
+    if (record !== undefined) parts.push((onEnd) => this.#complete(record, onEnd));
+    startAll(parts, (start, onEnd: Caller<void>) => start(onEnd), {
+      resolve: () => this.resolve({ kind: "committed", timestamp }),
+      reject: (error) => this.reject(asUnconfirmed(error)),
     });
-    return { kind: "committed", timestamp: record?.timestamp ?? step.timestamp };
   }
 
   /**
@@ -343,7 +428,8 @@ export class Attempt {
       const redeeming = runStep({ key, step, write, afterWait: () => undefined }, plan, modules);
       if (primary === plan.participants.at(-1)) return await redeeming;
       return await this.#outOfOrder(redeeming, async () => {
-        await this.#release(plan.participants.filter((one) => one !== primary));
+        const others = plan.participants.filter((one) => one !== primary);
+        await promised<void>((caller) => this.#release(others, caller));
         return { isApplied: true };
       });
     } catch (error) {
@@ -352,25 +438,29 @@ export class Attempt {
     }
   }
 
-  async #complete(record: CommitRecord): Promise<void> {
+  #complete(record: CommitRecord, caller: Caller<void>): void {
     const [plan, modules] = [this.#plan, this.#modules];
-    await releaseCommitted(record, plan, modules);
-    await modules.admission.runInBackground(() =>
-      forgetCommit(this.#strategy.primary.key, record, plan, modules),
-    );
+    const forget = () => forgetCommit(this.#strategy.primary.key, record, plan, modules);
+    const onReleased = (): void => finishWith(modules.admission.runInBackground(forget), caller);
+    releaseCommitted(record, plan, modules, andThen(onReleased, caller));
   }
 
   /** Drops this attempt's intents. A step that fails is ignored: the key's replicas resolve what it leaves. */
-  async #release(participants: readonly Participant[]): Promise<void> {
+  #release(participants: readonly Participant[], caller: Caller<void>): void {
+    const { clock } = this.#modules;
     const step = { kind: "release", id: this.#id } as const;
-    const sentAt = this.#modules.clock.now();
-    await Promise.all(
-      participants.map(({ key }) =>
-        runStep({ key, step }, this.#plan, this.#modules).catch(leaveToRecovery),
-      ),
-    );
-    this.releaseMs = this.#modules.clock.now() - sentAt;
+    const sentAt = clock.now();
+    const release = ({ key }: Participant, onEnd: Caller<unknown>): void =>
+      finishWith(runStep({ key, step }, this.#plan, this.#modules).catch(leaveToRecovery), onEnd);
+    const onReleased = (): void => void (this.releaseMs = clock.now() - sentAt);
+    startAll(participants, release, new Converting(caller, onReleased));
   }
+}
+
+function asUnconfirmed(error: unknown): unknown {
+  if (!(error instanceof KvError)) return error;
+  const detail = `the transaction has committed, but not all of its keys have confirmed it: ${error.message}`;
+  return new KvError("write-unknown", detail, {}, { cause: error });
 }
 
 export function outOfTime(): KvError {

@@ -21,9 +21,9 @@ const WITHOUT_SECOND_PASS: Edit = {
 };
 const FORGOTTEN_EARLY: Edit = {
   file: ATTEMPT,
-  find: "await releaseCommitted(",
+  find: "releaseCommitted(record, plan, modules, andThen(onReleased, caller));",
   replace:
-    "await forgetCommit(this.#strategy.primary.key, record, plan, modules); await releaseCommitted(",
+    "after(forget(), () => releaseCommitted(record, plan, modules, andThen(onReleased, caller)), caller);",
 };
 
 /** Mutants of transactions. Each omits one rule of the protocol. */
@@ -31,9 +31,9 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   "secondaries-locked-with-primary": {
     breaks: "a transaction locks all keys at once, so its primary may be locked after an abort",
     file: ATTEMPT,
-    find: 'const primaryLock = this.#lock(primary, claim === "try" ? "try" : "wait");',
+    find: "const onPrimary =",
     replace:
-      'return (await awaitAll(this.#plan.participants.map((it) => this.#lock(it, "wait")))).find(Boolean); const primaryLock = undefined;',
+      'const onEnd = this.#unlessEnded(() => this.#onLocked()); return startAll(this.#plan.participants, (it, onOne) => this.#lock(it, "wait", onOne), andThen((ends) => onEnd.resolve(ends.find(Boolean)), this)); const onPrimary =',
     also: [WITHOUT_BALLOT],
   },
   "primary-id-without-ballot": {
@@ -43,9 +43,9 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   "check-without-intent": {
     breaks: "a key that is only checked may change before the commit",
     file: ATTEMPT,
-    find: "this.#id = intent.id;",
+    find: "afterWait }, scope, this.#modules, onResult);",
     replace:
-      "this.#id = intent.id; if (!write && participant !== primary) await this.#release([participant]);",
+      "afterWait }, scope, this.#modules, write || participant === primary ? onResult : andThen((result) => this.#release([participant], andThen(() => onResult.resolve(result), caller)), caller));",
   },
   "expiry-ignores-intent": {
     breaks: "a value expires although a transaction that has checked it may still commit",
@@ -264,7 +264,8 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     seeds: 5,
     checkers: ["strict-serializable"],
     file: ATTEMPT,
-    find: "this.mayHaveCommitted = true;",
-    replace: "this.mayHaveCommitted = true; await this.#release(others);",
+    find: "startStep({ key: primary.key, step }, this.#plan, this.#modules, onResult);",
+    replace:
+      "this.#release(others, andThen(() => startStep({ key: primary.key, step }, this.#plan, this.#modules, onResult), this));",
   },
 };
