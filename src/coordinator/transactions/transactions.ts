@@ -1,6 +1,6 @@
 import { VALUE_BYTES_MAX } from "../../core/buckets/bucket.ts";
-import { compareBytes, utf8 } from "../../core/encoding/bytes.ts";
-import { hash32 } from "../../core/encoding/hash.ts";
+import { compareBytes } from "../../core/encoding/bytes.ts";
+import { crc32OfText, hash32, mix32 } from "../../core/encoding/hash.ts";
 import { KvError, type Outcome } from "../../core/errors.ts";
 import type { BucketName, WriteId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
@@ -92,7 +92,10 @@ export class Transactions {
     const writes = operations.flatMap((one) => writeRequestOf(one, request) ?? []);
     // A delayed request may be meant for a removed bucket of the same name. If it could be that old, wait briefly, so
     // that `checkNotDelayed` below sees whether the client has closed the connection.
-    for (const write of writes) await this.#modules.reusedNames.awaitClientClose(write);
+    for (const write of writes) {
+      const closeWait = this.#modules.reusedNames.awaitClientClose(write);
+      if (closeWait !== undefined) await closeWait;
+    }
     const onRejected = ({ code }: KvError): void =>
       this.#modules.telemetry.metrics.requests.with("transaction", "strong", code).add();
     // The request passes three gates, each of which passes on the time that is left: the buckets' quotas, the limit on
@@ -382,7 +385,7 @@ function writeRequestOf(
 function hashOf(participants: readonly Participant[]): number {
   return participants.reduce((hash, { key, condition, write }) => {
     const fields = [condition?.ifMatch, condition?.ifNoneMatch, write?.identity.contentHash];
-    return hash32(utf8(JSON.stringify(fields)), hash32(key, hash));
+    return mix32(crc32OfText(JSON.stringify(fields), hash32(key, hash)));
   }, 0);
 }
 

@@ -46,13 +46,13 @@ export function crc32(bytes: Uint8Array, seed = 0, start = 0, end: number = byte
   return ~crc >>> 0;
 }
 
-/** CRC-32 of the text's UTF-8 bytes. For short Latin-1 text, it allocates nothing. */
-export function crc32OfText(text: string): number {
-  if (text.length > SHORT_INPUT_BYTES_MAX) return crc32OfTextFallback(text);
-  let crc = ~0;
+/** CRC-32 of the text's UTF-8 bytes, continuing from `seed`. For short Latin-1 text, it allocates nothing. */
+export function crc32OfText(text: string, seed = 0): number {
+  if (text.length > SHORT_INPUT_BYTES_MAX) return crc32OfTextFallback(text, seed);
+  let crc = ~seed;
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);
-    if (code > LATIN1_MAX) return crc32OfTextFallback(text);
+    if (code > LATIN1_MAX) return crc32OfTextFallback(text, seed);
     // In UTF-8, a code from 0x80 to 0xff is two bytes: 110000xx 10xxxxxx.
     if (code > ASCII_MAX) crc = crcEntry((crc ^ (0xc0 | (code >> 6))) & 0xff) ^ (crc >>> 8);
     const last = code > ASCII_MAX ? 0x80 | (code & 0x3f) : code;
@@ -62,8 +62,8 @@ export function crc32OfText(text: string): number {
 }
 
 /** `zlibCrc32` is undefined where the runtime lacks it, as Node.js 21 does. */
-function crc32OfTextFallback(text: string): number {
-  return zlibCrc32 === undefined ? crc32(utf8(text)) : zlibCrc32(text);
+function crc32OfTextFallback(text: string, seed: number): number {
+  return zlibCrc32 === undefined ? crc32(utf8(text), seed) : zlibCrc32(text, seed);
 }
 
 function crcEntry(index: number): number {

@@ -20,6 +20,10 @@ export class TurnoverMap<K, V> {
     return this.#entries.get(key);
   }
 
+  entries(): Iterable<[K, V]> {
+    return this.#entries.entries();
+  }
+
   set(key: K, value: V): void {
     this.#entries.set(key, value);
   }

@@ -5,6 +5,7 @@ import { NO_HASH } from "../../../core/merkle/record-hash.ts";
 import { compareBytes, concatBytes, latin1Text } from "../../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../../core/record-key.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
+import { keyTextOf } from "../../../core/version/strong/intent.ts";
 import { NO_CHARGE } from "../../../core/usage/quota.ts";
 import type { BaseModules } from "../../../ports/base-modules.ts";
 import type { Instant } from "../../../ports/clock.ts";
@@ -434,7 +435,7 @@ export class CommitQueue {
     const writes: StorageWrite[] = [];
     const copied: CopiedRecord[] = [];
     for (const { key, record } of entries) {
-      intents.note(key, undefined, record);
+      if (record.mode === "strong") intents.note(keyTextOf(key), undefined, record);
       leases.note(key, undefined, record);
       writes.push({ key, value: record.bytes, replacedBytes: 0 });
       writes.push(...(indexWritesOf(key, undefined, record) ?? []));

@@ -1,6 +1,5 @@
 import { assert } from "../../../core/assert.ts";
 import { APPLIED, type ReplicaResponse } from "../../../core/response.ts";
-import { latin1Text } from "../../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../../core/hlc.ts";
 import { recordHash } from "../../../core/merkle/record-hash.ts";
 import { partitionOfRecordKey, type RecordKey } from "../../../core/record-key.ts";
@@ -8,6 +7,7 @@ import { isCollectable, isExpiredEverywhere } from "../../../core/version/gc-eli
 import { merge } from "../../../core/version/merge.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
 import { correctedBy, staleSiblings } from "../../../core/version/stale-siblings.ts";
+import { keyTextOf, type KeyText } from "../../../core/version/strong/intent.ts";
 import { unconfirmedBytes } from "../../../core/version/unconfirmed.ts";
 import type { StorageWrite } from "../../../ports/storage.ts";
 import type { QueuedWrite } from "./commit-requests.ts";
@@ -53,7 +53,7 @@ interface KeyCommitModules {
  */
 export class KeyCommit {
   readonly key: RecordKey;
-  readonly keyText: string;
+  readonly keyText: KeyText;
   readonly writers: QueuedWrite[];
   /** Writes rejected because a tombstone that superseded them may have been garbage-collected. Very rare. */
   #fencedWrites: Set<QueuedWrite> | undefined;
@@ -77,7 +77,7 @@ export class KeyCommit {
 
   readonly #modules: KeyCommitModules;
 
-  private constructor(first: QueuedWrite, id: string, modules: KeyCommitModules) {
+  private constructor(first: QueuedWrite, id: KeyText, modules: KeyCommitModules) {
     this.#modules = modules;
     this.key = first.key;
     this.writers = [first];
@@ -87,7 +87,7 @@ export class KeyCommit {
   static group(writers: readonly QueuedWrite[], modules: KeyCommitModules): readonly KeyCommit[] {
     const byKey = new Map<string, KeyCommit>();
     for (const writer of writers) {
-      const id = latin1Text(writer.key);
+      const id = keyTextOf(writer.key);
       const commit = byKey.get(id);
       if (commit === undefined) byKey.set(id, new KeyCommit(writer, id, modules));
       else commit.writers.push(writer);
@@ -185,7 +185,7 @@ export class KeyCommit {
   #setMerged(merged: KvRecord | undefined): void {
     this.#modules.leases.note(this.key, this.merged, merged);
     this.#modules.intentLog.note(this.key);
-    this.#modules.intents.note(this.key, this.merged, merged);
+    this.#modules.intents.note(this.keyText, this.merged, merged);
     this.#modules.history.noteReplaced(this.key, this.merged, merged);
     this.merged = merged;
   }

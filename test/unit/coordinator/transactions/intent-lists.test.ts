@@ -69,12 +69,12 @@ test("a drain waits for an intent from before a restart, but not for later ones 
   let now = 0;
   const open = new OpenIntents({ now: () => now } as Clock);
   now = 20;
-  open.note(KEY, registerOf(COMMITTED), registerOf(COMMITTED, TICKET));
+  open.note(keyTextOf(KEY), registerOf(COMMITTED), registerOf(COMMITTED, TICKET));
   open.add(KEY);
-  open.note(KEY, registerOf(COMMITTED, TICKET), registerOf(COMMITTED, SHARED));
+  open.note(keyTextOf(KEY), registerOf(COMMITTED, TICKET), registerOf(COMMITTED, SHARED));
   expect(open.keysUpTo(10)).toHaveLength(1);
   expect([COMMITTED, SHARED].map(({ id }) => open.wasStoredBy(10, KEY, id))).toEqual([true, false]);
-  open.note(KEY, registerOf(COMMITTED, SHARED), registerOf(SHARED));
+  open.note(keyTextOf(KEY), registerOf(COMMITTED, SHARED), registerOf(SHARED));
   expect(open.keysUpTo(10)).toEqual([]);
 });
 

@@ -134,5 +134,6 @@ test("the CRC-32 of a text is that of its UTF-8 bytes", () => {
   const texts = fc.oneof(fc.string({ maxLength: 300, size: "max" }), fc.string({ unit: "binary" }));
   forAll([texts], (text) => {
     expect(crc32OfText(text)).toBe(naiveCrc32(utf8(text)));
+    expect(crc32OfText(text, 0xfedc_ba98)).toBe(crc32(utf8(text), 0xfedc_ba98));
   });
 });

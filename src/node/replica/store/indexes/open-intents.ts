@@ -1,4 +1,5 @@
 import type { BucketName } from "../../../../core/ids.ts";
+import { TurnoverMap } from "../../../../core/limits/turnover-map.ts";
 import { isInBucket, type RecordKey } from "../../../../core/record-key.ts";
 import type { KvRecord } from "../../../../core/version/record.ts";
 import { keyOfText, keyTextOf, type KeyText } from "../../../../core/version/strong/intent.ts";
@@ -18,7 +19,7 @@ export class OpenIntents {
   readonly #clock: Clock;
   readonly #startedAt: Instant;
   /** By key and id. A busy key may never be without intents, so each has its own time. */
-  readonly #since = new Map<KeyText, ReadonlyMap<string, Instant>>();
+  readonly #since = new TurnoverMap<KeyText, ReadonlyMap<string, Instant>>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -26,14 +27,13 @@ export class OpenIntents {
   }
 
   /** To be called for every change of a record. */
-  note(key: RecordKey, before: KvRecord | undefined, after: KvRecord | undefined): void {
+  note(text: KeyText, before: KvRecord | undefined, after: KvRecord | undefined): void {
     const old = before?.mode === "strong" ? before.intents : NO_INTENTS;
     const next = after?.mode === "strong" ? after.intents : NO_INTENTS;
     if (next.length === 0) {
-      if (old.length > 0) this.#since.delete(keyTextOf(key));
+      if (old.length > 0) this.#since.delete(text);
       return;
     }
-    const text = keyTextOf(key);
     const known = this.#since.get(text);
     // An intent from before a restart must be listed too: `add` skips this key from now on, so a drain would miss it.
     const sinceOf = (id: string): Instant =>
@@ -56,7 +56,7 @@ export class OpenIntents {
   }
 
   has(key: RecordKey): boolean {
-    return this.#since.size > 0 && this.#since.has(keyTextOf(key));
+    return this.#since.size > 0 && this.#since.get(keyTextOf(key)) !== undefined;
   }
 
   /** Whether the intent was stored by this instant. One without a time is from before the restart. */
@@ -66,7 +66,7 @@ export class OpenIntents {
 
   /** The keys with an intent that was stored by this instant. */
   keysUpTo(instant: Instant, bucket?: BucketName): readonly RecordKey[] {
-    return [...this.#since]
+    return [...this.#since.entries()]
       .flatMap(([text, since]) => (Math.min(...since.values()) <= instant ? [keyOfText(text)] : []))
       .filter((key) => bucket === undefined || isInBucket(key, bucket));
   }
