@@ -5,7 +5,7 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { parseNodeId } from "../../../src/core/ids.ts";
 import { NOT_IN_FLIGHT } from "../../../src/core/limits/in-flight.ts";
@@ -292,6 +292,26 @@ describe("peer connections", () => {
     expect(warnings.map(({ fields }) => fields["reason"])).toContain(
       "no response for 150 ms with requests in flight",
     );
+  });
+
+  test("a request that is sent when another times out starts no second sweep timer", async () => {
+    const { members, member1 } = await twoMembers();
+    await using silent = await openFakePeer({ serve: (socket) => socket.resume() });
+    await using dialler = await openPeer(member1, withMemberAddress(members, N2, silent.address), {
+      peerSilenceMs: 404,
+    });
+    await untilConnected(dialler.transport, N2);
+    using after = vi.spyOn(tickClock, "after");
+    const sweeps = (): number => after.mock.calls.filter(([delayMs]) => delayMs === 101).length;
+    await new Promise((resolve) => {
+      dialler.transport.send(N2, {
+        deadline: tickClock.now() + 1,
+        encode: (writer) => writer.u8(0),
+        onReply: () => resolve(sendRequest(dialler.transport, N2, "next")),
+      });
+    });
+    // The one that has ended the first request, and the next.
+    expect(sweeps()).toBe(2);
   });
 
   test("a response that arrives slowly does not trigger the silence timeout", async () => {

@@ -179,7 +179,7 @@ export class PeerLink {
       this.#takeInFlight(correlation);
       this.#refuseAsBusy("peerQueueBytesMax", request);
     }
-    if (this.#sweepTimer === undefined) this.#armSweep();
+    this.#armSweep();
   }
 
   dial(): void {
@@ -384,7 +384,9 @@ export class PeerLink {
     this.#redialTimer = clock.after(delayMs, () => this.dial());
   }
 
+  /** A request that a sweep has ended may send the next at once, so the timer can be set already. */
   #armSweep(): void {
+    if (this.#sweepTimer !== undefined) return;
     const everyMs = this.#options.peerSilenceMs / SWEEPS_PER_SILENCE;
     this.#sweepArmedAt = this.#modules.clock.now();
     this.#sweepTimer = this.#modules.clock.after(everyMs, () => {
