@@ -267,5 +267,13 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     find: "startStep({ key: primary.key, step }, this.#plan, this.#modules, onResult);",
     replace:
       "this.#release(others, andThen(() => startStep({ key: primary.key, step }, this.#plan, this.#modules, onResult), this));",
+    also: [
+      {
+        file: ATTEMPT,
+        find: "finishWith(this.#redeem(step), onResult);",
+        replace:
+          "this.#release(others, andThen(() => finishWith(this.#redeem(step), onResult), this));",
+      },
+    ],
   },
 };
