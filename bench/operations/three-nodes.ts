@@ -10,7 +10,7 @@ import { systemTelemetry } from "../../src/node/io/telemetry.ts";
 import { Node } from "../../src/node/wiring/node.ts";
 import type { Operations } from "../../src/ports/operations.ts";
 import type { Storage } from "../../src/ports/storage.ts";
-import { MemoryDisk } from "../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../test/support/virtual/simulated-disk.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
 
 /** A bucket that keeps siblings, beside the default one. */
@@ -51,7 +51,7 @@ export async function openThreeNodes(overrides: ThreeNodesOptions = {}): Promise
         clock: systemClock,
         rng,
         telemetry,
-        storage: overrides.storages?.[at] ?? (await new MemoryDisk().open()),
+        storage: overrides.storages?.[at] ?? (await new SimulatedDisk().open()),
         clusterConfig,
         transport: new PeerTransport(
           {

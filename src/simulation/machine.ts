@@ -1,12 +1,12 @@
 import { OPTION_NAMES, OPTIONS, type Config } from "../core/config/config.ts";
-import { hasCode } from "../core/errors.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { NodeModules, NodeOptions } from "../node/wiring/node.ts";
 import type { ServedNode } from "../ports/served-node.ts";
+import type { Storage } from "../ports/storage.ts";
 import { sleep } from "../ports/clock.ts";
 import type { InProcessNetwork } from "./adapters/in-process-network.ts";
 import { InProcessTransport } from "./adapters/in-process-transport.ts";
-import { MemoryDisk, type MemoryStorage } from "./adapters/memory-storage.ts";
+import type { MemoryDisk } from "./adapters/memory-disk.ts";
 import { RecordingTelemetry } from "./adapters/recording-telemetry.ts";
 import type { SeededRng } from "./adapters/seeded-rng.ts";
 import type { VirtualClock, VirtualTime } from "./adapters/virtual-clock.ts";
@@ -42,9 +42,9 @@ export type Equipment = Pick<NodeModules, "clock" | "rng" | "storage" | "telemet
  * One simulated machine on virtual time: a disk, a wall clock and, most of the time, a process that runs production
  * code. The process is always killed between two events, and none of its pending operations settles afterwards.
  */
-export class Machine {
+export class Machine<Disk extends Pick<MemoryDisk, "kill" | "open"> = MemoryDisk> {
   readonly id: NodeId;
-  disk = new MemoryDisk();
+  disk: Disk;
   /** The clock of the current or last process, as is `telemetry`. */
   clock: VirtualClock;
   telemetry = new RecordingTelemetry();
@@ -55,10 +55,11 @@ export class Machine {
   #wallOffsetMs = 0;
   #isUp = false;
   #node: ServedNode | undefined;
-  #storage: MemoryStorage | undefined;
+  #storage: Storage | undefined;
   #transport: InProcessTransport | undefined;
 
-  constructor(options: MachineOptions, modules: MachineModules) {
+  constructor(options: MachineOptions, modules: MachineModules, disk: Disk) {
+    this.disk = disk;
     this.id = options.id;
     this.#options = { ...DEFAULTS, ...options };
     this.#modules = modules;
@@ -108,7 +109,7 @@ export class Machine {
     this.clock = clock;
     this.telemetry = telemetry;
     if (bootMs > 0) await sleep(clock, bootMs);
-    const storage = await this.#openDisk();
+    const storage = await this.openDisk();
     const transport = new InProcessTransport(this.id, this.#options, { network, clock, telemetry });
     this.#transport = transport;
     const equipment = { clock, telemetry, storage, rng: rng.fork(this.lives), transport };
@@ -116,18 +117,8 @@ export class Machine {
     this.#storage = storage;
   }
 
-  /**
-   * A database that lost power before its first fsync fails to open, and has no identity. This replaces it with an
-   * empty one, as an operator would.
-   */
-  async #openDisk(): Promise<MemoryStorage> {
-    try {
-      return await this.disk.open();
-    } catch (error) {
-      if (!hasCode(error, "directory-damaged")) throw error;
-      this.disk = new MemoryDisk();
-      return this.disk.open();
-    }
+  protected openDisk(): Promise<Storage> {
+    return this.disk.open();
   }
 
   /** Stops the process gracefully, and closes its data directory if possible. */
@@ -163,11 +154,5 @@ export class Machine {
     this.clock.stop();
     this.disk.kill();
     this.#modules.network.leave(this.id);
-  }
-
-  /** Simulates a power loss. Of each log's unsynced batches, the first `keep(unsynced)` survive; by default none. */
-  losePower(keep?: (unsynced: number) => number): void {
-    this.kill();
-    this.disk.losePower(keep);
   }
 }

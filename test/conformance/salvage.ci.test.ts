@@ -24,7 +24,7 @@ import {
 import { Directory } from "../../src/node/replica/store/directory.ts";
 import { salvageDatabase } from "../../src/node/cluster/resync/salvage.ts";
 import { LOSS_KEY } from "../../src/node/cluster/resync/sole-copies.ts";
-import { MemoryDisk } from "../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../support/virtual/simulated-disk.ts";
 import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
 import { SeededRng } from "../../src/simulation/adapters/seeded-rng.ts";
 import { putKeysOutOfOrder } from "../jepsen-like/nemesis/bit-rot.ts";
@@ -602,9 +602,9 @@ test("salvage keeps the newer version of a key found in two files, in either ord
     [older, newer],
     [newer, older],
   ]) {
-    const to = await new MemoryDisk().open();
+    const to = await new SimulatedDisk().open();
     for (const { key, record } of order) {
-      const from = await new MemoryDisk().open();
+      const from = await new SimulatedDisk().open();
       await from.batch([{ key, value: record.bytes }], { sync: true });
       await salvageDatabase({ from, to });
     }
@@ -663,7 +663,7 @@ describe("salvage with key-value separation", () => {
 
   /** The two storage entries of a large record: its metadata and its value. */
   async function entriesOf(text: string, at: number): Promise<readonly [Entry, Entry]> {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = new ValueSeparatingStorage(await disk.open(), { isFinal: () => true });
     const { key, record } = writeOf("k", text, at);
     await storage.batch([{ key, value: record.bytes }], { sync: true });
@@ -677,11 +677,11 @@ describe("salvage with key-value separation", () => {
   async function valueAfterSalvage(
     parts: readonly (readonly Entry[])[],
     isIncomplete: boolean,
-    damage = (_disk: MemoryDisk): void => {},
+    damage = (_disk: SimulatedDisk): void => {},
   ) {
-    const to = await new MemoryDisk().open();
+    const to = await new SimulatedDisk().open();
     for (const entries of parts) {
-      const disk = new MemoryDisk();
+      const disk = new SimulatedDisk();
       for (const [key, value] of entries) disk.overwrite(key, value);
       damage(disk);
       await salvageDatabase({ from: await disk.open(), to, isIncomplete });

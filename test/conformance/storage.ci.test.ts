@@ -1,4 +1,4 @@
-// Runs the contract of Storage against LevelDB and the simulator's in-memory disk, then tests corruption. LevelDB
+// Runs the contract of Storage against LevelDB and both in-memory disks, then tests corruption. LevelDB
 // appends writes to a .log file, and later moves them into tables (.ldb), which consist of blocks.
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -7,12 +7,18 @@ import { describe, expect, test } from "vitest";
 import { equalBytes, utf8, utf8Text } from "../../src/core/encoding/bytes.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import { storageErrorKind, restOfRange } from "../../src/ports/storage.ts";
-import { MemoryDisk } from "../../src/simulation/adapters/memory-storage.ts";
+import { MemoryDisk } from "../../src/simulation/adapters/memory-disk.ts";
+import { SimulatedDisk } from "../support/virtual/simulated-disk.ts";
 import { storageSuite } from "./storage.suite.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 
 storageSuite("memory", async () => {
   const disk = new MemoryDisk();
+  return { open: () => disk.open(), remove: () => Promise.resolve() };
+});
+
+storageSuite("simulated", async () => {
+  const disk = new SimulatedDisk();
   return { open: () => disk.open(), remove: () => Promise.resolve() };
 });
 
@@ -84,8 +90,8 @@ describe("damaged blocks of a table", () => {
     await storage.close();
   });
 
-  test("memory: a key in a corrupt block fails with corruption until it is rewritten", async () => {
-    const disk = new MemoryDisk();
+  test("simulated: a key in a corrupt block fails with corruption until it is rewritten", async () => {
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     const [a, b] = [utf8("a"), utf8("b")];
     await storage.batch(

@@ -24,7 +24,7 @@ import {
   type Storage,
   type StorageWrite,
 } from "../../src/ports/storage.ts";
-import { MemoryDisk } from "../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../support/virtual/simulated-disk.ts";
 import { VirtualTime } from "../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, writeOf } from "../unit/node/support.ts";
@@ -105,7 +105,7 @@ function withSeparation(storage: Storage): Storage {
 }
 
 storageSuite("key-value separation, in memory", async () => {
-  const disk = new MemoryDisk();
+  const disk = new SimulatedDisk();
   return { open: async () => withSeparation(await disk.open()), remove: () => Promise.resolve() };
 });
 

@@ -20,7 +20,7 @@ import type { ProcessView } from "../../ports/node-view.ts";
 import { DEFAULTS } from "../machine.ts";
 import type { InProcessNetwork } from "../adapters/in-process-network.ts";
 import { InProcessTransport } from "../adapters/in-process-transport.ts";
-import { MemoryDisk } from "../adapters/memory-storage.ts";
+import { MemoryDisk } from "../adapters/memory-disk.ts";
 import { VirtualClock } from "../adapters/virtual-clock.ts";
 import type { SkippingTime } from "./skipping-time.ts";
 

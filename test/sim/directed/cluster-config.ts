@@ -2,7 +2,7 @@ import { DEFAULT_BUCKET, type BucketProperties } from "../../../src/core/buckets
 import { KvError } from "../../../src/core/errors.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { clusterConfigJson } from "../../../src/core/layout/config-json.ts";
-import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../support/virtual/simulated-disk.ts";
 import type { VirtualClusterOptions } from "../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
@@ -44,7 +44,7 @@ export const CONFIG_CHANGES: readonly Schedule[] = [
       const { cluster, a, b, c } = stage;
       await decideThenKillProposer(stage);
       b.kill();
-      b.disk = new MemoryDisk();
+      b.disk = new SimulatedDisk();
       await cluster.run(b.start());
       const early = await tryBucketChange(stage, c, { ttlSeconds: 7 });
       stage.expect(

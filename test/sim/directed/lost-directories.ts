@@ -1,5 +1,5 @@
 import { salvageDatabase } from "../../../src/node/cluster/resync/salvage.ts";
-import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../support/virtual/simulated-disk.ts";
 import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
@@ -39,7 +39,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       // The key is new, so A and C would agree, and the read would need no repair.
       await putWithoutC(stage, "2");
       a.kill();
-      a.disk = new MemoryDisk();
+      a.disk = new SimulatedDisk();
       // With B partitioned, A has one source, but must copy from both.
       cluster.cut([b], [a, c]);
       await cluster.run(a.start());
@@ -104,7 +104,7 @@ export const LOST_DIRECTORIES: readonly Schedule[] = [
       a.kill();
       const damaged = a.disk;
       damaged.rot(storageKeyOf(key), new Uint8Array(50));
-      a.disk = new MemoryDisk();
+      a.disk = new SimulatedDisk();
       const [from, to] = [await damaged.open(), await a.disk.open()];
       const { damaged: lost } = await cluster.run(salvageDatabase({ from, to }));
       stage.expect(lost === 1, "The salvage drops the corrupt record.");

@@ -1,5 +1,5 @@
 import type { Finding } from "../../../src/test-bench/checker/history.ts";
-import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../support/virtual/simulated-disk.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 
@@ -118,7 +118,7 @@ export const REGISTERS: readonly Schedule[] = [
       );
       cluster.cut([a], [c]);
       c.kill();
-      c.disk = new MemoryDisk();
+      c.disk = new SimulatedDisk();
       await cluster.run(c.start());
       cluster.heal([b], [c]);
       await stage.until(() => b.isConnectedTo(c) && c.isConnectedTo(b), "B and C see each other.");

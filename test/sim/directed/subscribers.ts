@@ -1,6 +1,6 @@
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { hasCode } from "../../../src/core/errors.ts";
-import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../support/virtual/simulated-disk.ts";
 import { FeedSubscriber } from "../../support/virtual/feed-subscriber.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
@@ -42,7 +42,7 @@ async function openWithSubscriber(
 
 async function replaceDisk({ cluster }: Stage, node: VirtualNode): Promise<void> {
   node.kill();
-  node.disk = new MemoryDisk();
+  node.disk = new SimulatedDisk();
   await cluster.run(node.start());
   await cluster.untilConnected();
   await cluster.untilInSync();

@@ -1,4 +1,4 @@
-import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../support/virtual/simulated-disk.ts";
 import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn, valuesIn } from "./stage.ts";
@@ -78,8 +78,8 @@ export const TOMBSTONE_GC: readonly Schedule[] = [
       // By then the peers have received the data directory's position.
       await stage.advance(10_000);
       for (const [node, disk] of [
-        [b, new MemoryDisk()],
-        [c, new MemoryDisk()],
+        [b, new SimulatedDisk()],
+        [c, new SimulatedDisk()],
         [a, older],
       ] as const) {
         node.kill();

@@ -1,6 +1,6 @@
 import { decodeSiteResponse } from "../../../src/core/messages/mirror.ts";
 import { additionOf } from "../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../support/virtual/simulated-disk.ts";
 import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { SiteMessage, SiteName } from "../../support/virtual/site-network.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
@@ -120,7 +120,7 @@ export class Nemesis {
         this.#rebuilt.add(site);
         if (world.scenario.mode === "siblings" && world.scenario.collects)
           return this.#rollBack(site, node, ms);
-        return this.#restart(site, node, ms, () => (node.disk = new MemoryDisk()));
+        return this.#restart(site, node, ms, () => (node.disk = new SimulatedDisk()));
       case "partition":
         world.sites[site].cut([node], world.machines(site));
         await world.sleep(ms);
@@ -180,7 +180,7 @@ export class Nemesis {
       site,
       node,
       ms,
-      () => (node.disk = isDetectable ? older : new MemoryDisk()),
+      () => (node.disk = isDetectable ? older : new SimulatedDisk()),
     );
   }
 

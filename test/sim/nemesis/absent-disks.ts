@@ -1,4 +1,4 @@
-import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../support/virtual/simulated-disk.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
 
@@ -31,7 +31,7 @@ export function injectAbsentDisks(world: World, mayStrike: () => boolean): void 
       trace.note(time.now(), `fault unmount ${machine.id}`);
       machine.kill();
       world.absentDisks.set(machine, machine.disk);
-      machine.disk = new MemoryDisk();
+      machine.disk = new SimulatedDisk();
       world.restartLater(machine);
       time.after(commonMs ?? rng.fraction() * ABSENT_MS_MAX, () => mountDisk(world, machine));
     }

@@ -1,6 +1,6 @@
 import type { NodeId } from "../../../src/core/ids.ts";
 import { VALUE_RANGE } from "../../../src/core/value-key.ts";
-import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../support/virtual/simulated-disk.ts";
 import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { directoryIdOn, hasLaterPosition } from "../world/directory-entries.ts";
 import { injectAbsentDisks } from "./absent-disks.ts";
@@ -265,7 +265,7 @@ const ACTIONS: Partial<Record<FaultKind, (strike: FaultContext) => void>> = {
     if (machine.isCoordinator || !mayLoseADisk(world, { others: "being copied" })) return;
     if (world.now.members.some((it) => !it.isInSync)) world.sometimes.note("two disks were lost");
     machine.kill();
-    machine.disk = new MemoryDisk();
+    machine.disk = new SimulatedDisk();
     world.sometimes.note("a disk was wiped");
     world.restartLater(machine);
   },
@@ -314,7 +314,7 @@ export function mayLoseADisk(
 }
 
 /** Rolls the disk back as soon as that is allowed, only while there are faults, and once in a run. */
-function rollBackLater(strike: FaultContext, older: MemoryDisk): void {
+function rollBackLater(strike: FaultContext, older: SimulatedDisk): void {
   const { world, machine, later } = strike;
   later(() => {
     if (!world.has("rollback") || world.diskRolledBack) return;
@@ -333,7 +333,7 @@ function rollBackLater(strike: FaultContext, older: MemoryDisk): void {
 function isRollbackDetectable(
   { machines }: World,
   machine: SupervisedMachine,
-  older: MemoryDisk,
+  older: SimulatedDisk,
 ): boolean {
   const peers = machines.filter((other) => other !== machine && !other.isCoordinator);
   return peers.every(({ disk }) => hasLaterPosition(disk, machine.id, older));

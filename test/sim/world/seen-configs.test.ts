@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { parsePeers } from "../../../src/core/config/config.ts";
 import { parseNodeId } from "../../../src/core/ids.ts";
 import { firstClusterConfig, type ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
-import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../support/virtual/simulated-disk.ts";
 import { SeenConfigs } from "./seen-configs.ts";
 
 const IDS = ["n1", "n2", "n3"].map(parseNodeId);
@@ -23,13 +23,13 @@ function isInHistory(
 ) {
   const machines = IDS.slice(0, appliedBy).map((id) => ({
     id,
-    disk: new MemoryDisk(),
+    disk: new SimulatedDisk(),
     clusterConfig,
     isServing: true,
   }));
   const configs = new SeenConfigs();
   configs.observe(machines, 0);
-  for (const machine of machines.slice(0, disksLost)) machine.disk = new MemoryDisk();
+  for (const machine of machines.slice(0, disksLost)) machine.disk = new SimulatedDisk();
   return configs.history([], []).seen.length > 0;
 }
 

@@ -6,8 +6,9 @@ import { FEATURES } from "../../../src/core/releases/features.ts";
 import type { ServedNode } from "../../../src/ports/served-node.ts";
 import { PEER_REPORTS_MS_MAX } from "../../../src/node/cluster/resync/resync.ts";
 import { sleep } from "../../../src/ports/clock.ts";
-import { Machine, type MachineOptions, type Program } from "../../../src/simulation/machine.ts";
-import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import type { MachineOptions, Program } from "../../../src/simulation/machine.ts";
+import { SimulatedMachine } from "../../support/virtual/simulated-machine.ts";
+import { SimulatedDisk } from "../../support/virtual/simulated-disk.ts";
 import type { ReplicaState } from "./inferred-leases.ts";
 import { CURRENT_RELEASE } from "./programs.ts";
 import { LimitedProcess } from "./limited-process.ts";
@@ -16,7 +17,7 @@ import type { World } from "./world.ts";
 const BOOT_MS = 20;
 
 /** A simulated machine with a supervisor that starts its process and restarts it when it exits. */
-export class SupervisedMachine extends Machine {
+export class SupervisedMachine extends SimulatedMachine {
   /** Storage errors and refused starts, as an operator would find them in the log. */
   readonly incidents: string[] = [];
   readonly #world: World;
@@ -97,7 +98,7 @@ export class SupervisedMachine extends Machine {
    * Whether the node has a connection to the peer. A suspect peer counts too: while messages are lost there is always
    * one.
    */
-  isConnectedTo({ id }: Machine): boolean {
+  isConnectedTo({ id }: SimulatedMachine): boolean {
     const kind = this.node?.member(id).state.kind;
     return kind === "connected" || kind === "suspect";
   }
@@ -289,7 +290,7 @@ export class SupervisedMachine extends Machine {
     this.#wasBroken = false;
     this.#joinsAgain = true;
     this.#world.absentDisks.delete(this);
-    this.disk = new MemoryDisk();
+    this.disk = new SimulatedDisk();
     this.start();
   }
 }

@@ -16,7 +16,7 @@ import {
   InProcessNetwork,
   type Message,
 } from "../../../src/simulation/adapters/in-process-network.ts";
-import type { DiskWork, MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import type { DiskWork, SimulatedDisk } from "../../support/virtual/simulated-disk.ts";
 import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "./drain.ts";
@@ -99,7 +99,7 @@ export class World {
   disksSwapped = false;
   diskRolledBack = false;
   /** The disks that are not mounted at present. */
-  readonly absentDisks = new Map<SupervisedMachine, MemoryDisk>();
+  readonly absentDisks = new Map<SupervisedMachine, SimulatedDisk>();
   wereDisksAbsent = false;
   /** Errors that no operating fault explains, only a bug. */
   readonly bugs: unknown[] = [];

@@ -9,9 +9,9 @@ import {
 import type { Forest } from "../../../src/node/replica/store/trees/partition-trees.ts";
 import { loadForest } from "../../../src/node/replica/store/trees/tree-journal.ts";
 import { hashRecords } from "../../../src/node/replica/store/trees/tree-scan.ts";
-import type { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import type { SimulatedDisk } from "./simulated-disk.ts";
 
-type Entries = ReturnType<MemoryDisk["entries"]>;
+type Entries = ReturnType<SimulatedDisk["entries"]>;
 
 /** The trees that a node would load from this disk. The disk is not changed. */
 function storedForest(all: Entries): Promise<Forest> {
@@ -24,7 +24,7 @@ function storedForest(all: Entries): Promise<Forest> {
  * @param corrupted storage keys of records or separate values, whose trees are exempt
  */
 export async function inconsistentTrees(
-  disk: MemoryDisk,
+  disk: SimulatedDisk,
   corrupted: readonly Uint8Array[] = [],
 ): Promise<readonly string[]> {
   const all = disk.entries();
@@ -54,7 +54,7 @@ export async function inconsistentTrees(
 }
 
 /** Gives a stopped node the trees of another, which has committed at least as many batches. */
-export function copyTrees({ from, to }: { from: MemoryDisk; to: MemoryDisk }): void {
+export function copyTrees({ from, to }: { from: SimulatedDisk; to: SimulatedDisk }): void {
   for (const { key, value } of withPrefix(from.entries(), "h")) to.overwrite(key, value);
 }
 

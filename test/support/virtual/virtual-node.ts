@@ -31,11 +31,11 @@ import {
 } from "../../../src/ports/operations.ts";
 import type { Transport } from "../../../src/ports/transport.ts";
 import {
-  Machine,
   type MachineModules,
   type MachineOptions,
   type Program,
 } from "../../../src/simulation/machine.ts";
+import { SimulatedMachine } from "./simulated-machine.ts";
 import type { CollectedVersions } from "./garbage-collected.ts";
 import { fullRecordBytes } from "./full-bytes.ts";
 
@@ -58,7 +58,7 @@ export interface ChangesOptions extends Partial<Omit<ChangesRequest, "prefix">> 
 }
 
 /** A machine with shortcuts for tests. Calls that need its node fail while the node is stopped. */
-export class VirtualNode extends Machine {
+export class VirtualNode extends SimulatedMachine {
   readonly storageErrors: unknown[] = [];
   /** What the next start runs: the current release or a previous one. */
   program: Program = Node;

@@ -3,7 +3,7 @@
 // The cluster has 3 nodes by default and runs on virtual time, at 1 ms per message. `cut` breaks
 // the connections between two groups of nodes.
 import { describe, expect, test } from "vitest";
-import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../support/virtual/simulated-disk.ts";
 import { LATENCY_MS, VirtualCluster, writeIdOf } from "../../support/virtual/virtual-cluster.ts";
 
 describe("coordinator metrics (N=3 R=W=2)", () => {
@@ -145,7 +145,7 @@ describe("node state metrics", () => {
     await cluster.run(n1.put("k", "v"));
     await cluster.time.advance(1_000);
     await cluster.run(n3.stop());
-    n3.disk = new MemoryDisk();
+    n3.disk = new SimulatedDisk();
     // Without n2, n3 cannot finish its resync, and sees only one usable replica: n1.
     cluster.cut([n2], [n3]);
     await cluster.run(n3.start());

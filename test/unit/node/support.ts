@@ -24,7 +24,7 @@ import { SEPARATED_BYTES_MIN } from "../../../src/node/replica/store/values/valu
 import { CurrentConfig } from "../../../src/node/replica/store/current-config.ts";
 import { Store } from "../../../src/node/replica/store/store.ts";
 import { Replica } from "../../../src/node/replica/replica.ts";
-import { MemoryDisk, type DiskWork } from "../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk, type DiskWork } from "../../support/virtual/simulated-disk.ts";
 import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
 import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
@@ -70,7 +70,7 @@ export class ReplicaHarness {
   readonly time = new VirtualTime({ drain });
   readonly telemetry = new RecordingTelemetry();
   readonly storageErrors: unknown[] = [];
-  readonly disk: MemoryDisk;
+  readonly disk: SimulatedDisk;
   /** How many times the storage was reopened. */
   recoveries = 0;
   /** If set, reopening the storage throws this error. */
@@ -78,11 +78,14 @@ export class ReplicaHarness {
   #parts: { readonly store: Store; readonly replica: Replica } | undefined;
   /** Partitions that are resynchronising. */
   readonly missing = new Set<number>();
-  private constructor(disk: MemoryDisk) {
+  private constructor(disk: SimulatedDisk) {
     this.disk = disk;
   }
 
-  static async open(opts: ReplicaOptions = {}, disk = new MemoryDisk()): Promise<ReplicaHarness> {
+  static async open(
+    opts: ReplicaOptions = {},
+    disk = new SimulatedDisk(),
+  ): Promise<ReplicaHarness> {
     const harness = new ReplicaHarness(disk);
     await harness.#open({ ...DEFAULTS, ...opts });
     harness.takeDiskCalls();
@@ -218,7 +221,7 @@ export class ReplicaHarness {
   }
 
   /** The disk calls since this method was last called. */
-  takeDiskCalls(): MemoryDisk["calls"] {
+  takeDiskCalls(): SimulatedDisk["calls"] {
     const now = { ...this.disk.calls };
     const since = {
       getMany: now.getMany - this.#seen.getMany,
@@ -228,7 +231,7 @@ export class ReplicaHarness {
     this.#seen = now;
     return since;
   }
-  #seen: MemoryDisk["calls"] = { getMany: 0, batch: 0, sync: 0 };
+  #seen: SimulatedDisk["calls"] = { getMany: 0, batch: 0, sync: 0 };
 
   /** The key's value on disk, bypassing the cache. */
   stored(key: string): string | undefined {

@@ -8,6 +8,7 @@ import type { ReadRequest } from "../../../src/ports/operations.ts";
 import { clusterConfigOf } from "../../../src/simulation/founders.ts";
 import { Machine } from "../../../src/simulation/machine.ts";
 import { InProcessNetwork } from "../../../src/simulation/adapters/in-process-network.ts";
+import { MemoryDisk } from "../../../src/simulation/adapters/memory-disk.ts";
 import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
 
@@ -32,7 +33,7 @@ export class Cluster {
     const modules = { time: this.#time, network: new InProcessNetwork() };
     const rng = new SeededRng(1);
     this.#machines = this.#clusterConfig.layout.members.map(
-      ({ id }) => new Machine({ id }, { ...modules, rng: rng.fork(id) }),
+      ({ id }) => new Machine({ id }, { ...modules, rng: rng.fork(id) }, new MemoryDisk()),
     );
   }
 

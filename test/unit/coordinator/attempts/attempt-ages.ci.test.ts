@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { msOfTimestamp } from "../../../../src/core/hlc.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { FIRST, MODES, open, RETRY } from "./attempts-cluster.ts";
 
 test.each(MODES)(
@@ -16,7 +16,7 @@ test.each(MODES)(
     await t.overwrite(n2, 17);
     await t.rejoin(n1);
     n3.kill();
-    n3.disk = new MemoryDisk();
+    n3.disk = new SimulatedDisk();
     await cluster.run(n3.start());
     await cluster.untilInSync();
     await cluster.time.advance(3_000);

@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { LATENCY_MS } from "../../../support/virtual/virtual-cluster.ts";
 import { RECENT_ENTRY_BYTES } from "../../../../src/core/version/recent-writes.ts";
 import { FIRST, MODES, open, RETRY } from "./attempts-cluster.ts";
@@ -63,7 +63,7 @@ describe.each(MODES)("in a %s bucket, a first attempt that runs after its retry"
     await t.overwrite(n2);
     await t.rejoin(n1);
     n3.kill();
-    n3.disk = new MemoryDisk();
+    n3.disk = new SimulatedDisk();
     await cluster.run(n3.start());
     await cluster.untilInSync();
     await cluster.time.advance(3_000);

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { DERIVED_ID_PREFIX } from "../../../../src/core/attempts/derived-id.ts";
 import { parseWriteId } from "../../../../src/core/ids.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { MODES, open } from "./attempts-cluster.ts";
 
 const KEYED = { writeId: parseWriteId(`${DERIVED_ID_PREFIX}1`) };
@@ -41,7 +41,7 @@ test.each(MODES)(
     const { cluster, key, n1, n2, n3 } = t;
     await t.overwrite(n2, 17);
     n3.kill();
-    n3.disk = new MemoryDisk();
+    n3.disk = new SimulatedDisk();
     await cluster.run(n3.start());
     await cluster.untilInSync();
     await cluster.time.advance(3_000);

@@ -4,7 +4,7 @@ import { idPolicyOf } from "../../../../src/core/attempts/id-policy.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { LATENCY_MS } from "../../../support/virtual/virtual-cluster.ts";
 import { at } from "../transactions/support.ts";
@@ -92,7 +92,7 @@ test.each(MODES)(
     const { version } = await cluster.run(n2.put(key, "first"));
     await t.overwrite(n2, 17);
     n3.kill();
-    n3.disk = new MemoryDisk();
+    n3.disk = new SimulatedDisk();
     await cluster.run(n3.start());
     await cluster.untilInSync();
     await cluster.time.advance(3_000);

@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { FeedSubscriber } from "../../../support/virtual/feed-subscriber.ts";
 import {
   VirtualCluster,
@@ -37,7 +37,7 @@ async function open(
 /** Restarts the node with an empty disk and waits for its resync. */
 async function replaceDisk(cluster: VirtualCluster, node: VirtualNode): Promise<void> {
   node.kill();
-  node.disk = new MemoryDisk();
+  node.disk = new SimulatedDisk();
   await cluster.run(node.start());
   await cluster.untilConnected();
   await cluster.untilInSync();

@@ -5,7 +5,7 @@ import type { Mode } from "../../../../src/core/buckets/bucket.ts";
 import { latin1Text } from "../../../../src/core/encoding/bytes.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { LATENCY_MS, type VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { differingKeys, MODES, valuesAt, writeAt } from "../../node/mirror/support.ts";
@@ -78,7 +78,7 @@ const CHANGES: Readonly<Record<string, readonly [number, (a: VirtualCluster) => 
     3,
     async (a) => {
       a.node(3).kill();
-      a.node(3).disk = new MemoryDisk();
+      a.node(3).disk = new SimulatedDisk();
       await a.run(a.node(3).start());
       await a.untilInSync();
     },

@@ -5,7 +5,7 @@
 import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import type { Increment } from "../../../../src/core/version/update.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import {
   incrementOutcome,
   incrementOutcomes,
@@ -122,7 +122,7 @@ describe("a retried increment (N=3, deduplication window of 4 write ids)", () =>
     await addOtherIncrements(4);
     for (const node of cluster.nodes) {
       node.kill();
-      node.disk = new MemoryDisk();
+      node.disk = new SimulatedDisk();
       await cluster.run(node.start());
       await cluster.untilConnected();
       await cluster.untilInSync();
@@ -173,7 +173,7 @@ describe("a retried increment (N=3, deduplication window of 4 write ids)", () =>
     await cluster.run(n1.put(key, "x".repeat(20_000)));
     for (const node of [n1, n2, n3]) {
       node.kill();
-      node.disk = new MemoryDisk();
+      node.disk = new SimulatedDisk();
       await cluster.run(node.start());
       await cluster.untilConnected();
       await cluster.untilInSync();

@@ -11,7 +11,7 @@ import { etagOf } from "../../../../src/core/version/etag.ts";
 import { ballotOf } from "../../../../src/core/version/strong/ballot.ts";
 import { leaseOf } from "../../../../src/core/version/strong/lease.ts";
 import type { WriteRequest } from "../../../../src/ports/operations.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { openCounters } from "../../../support/virtual/counters.ts";
 import { valueOf, type VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
@@ -355,7 +355,7 @@ test("a replica that resyncs a lock after losing its disk does not expire it ear
   const { cluster } = scenario;
   const node = cluster.node(2);
   node.kill();
-  node.disk = new MemoryDisk();
+  node.disk = new SimulatedDisk();
   cluster.silence([node]);
   await cluster.run(node.start());
   await cluster.time.advance(60_000);

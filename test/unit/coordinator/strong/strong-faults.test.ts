@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { decodeRequest, type PeerRequest } from "../../../../src/core/messages/request.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { Message } from "../../../../src/simulation/adapters/in-process-network.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import {
   failureOf,
   LATENCY_MS,
@@ -61,7 +61,7 @@ describe("a replica of a strong bucket that lost its disk (N=3)", () => {
 
       cluster.deliveryPolicy = () => [LATENCY_MS];
       wiped.kill();
-      wiped.disk = new MemoryDisk();
+      wiped.disk = new SimulatedDisk();
       // Without consent, its probation would last until the stalled disk has stored the new directory.
       await cluster.run(wiped.start({ acceptDataLoss: true }));
       await cluster.untilConnected();

@@ -1,6 +1,6 @@
 // Retried transactions after every replica has lost its write history. N=3.
 import { expect, test } from "vitest";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
 import { inLockOrder } from "./load.ts";
 import { add, openStrong, put, readAll, transact } from "./support.ts";
@@ -16,7 +16,7 @@ test("a busy key that is not the anchor refuses a changed retry, but not one tha
   for (let count = 0; count < 20; count++) await cluster.run(transact(node, [add(counter, 0)]));
   for (const replica of cluster.nodes) {
     replica.kill();
-    replica.disk = new MemoryDisk();
+    replica.disk = new SimulatedDisk();
     await cluster.run(replica.start());
     await cluster.untilInSync();
     await cluster.time.advance(3_000);

@@ -5,7 +5,7 @@ import { parseNodeId } from "../../../../src/core/ids.ts";
 import type { VoteRequest } from "../../../../src/core/messages/config-vote.ts";
 import { Ballots } from "../../../../src/node/cluster/config/ballots.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 
 const [N1, N2] = [parseNodeId("n1"), parseNodeId("n2")];
 const current = clusterConfigOf([N1, N2]);
@@ -16,7 +16,7 @@ function prepareRequest(round: number): VoteRequest {
 }
 
 test("a member does not vote on configuration changes while its disk may have lost earlier Paxos promises", async () => {
-  const storage = await new MemoryDisk().open();
+  const storage = await new SimulatedDisk().open();
   const resync = { hasWaitedForPeers: false };
   const directory = {
     claims: false,

@@ -16,7 +16,7 @@ import { LEASE_EXPIRY_MS } from "../../../../src/node/cluster/membership/config-
 import { findClusterConfig } from "../../../../src/node/replica/store/stored-config.ts";
 import { metaKey } from "../../../../src/node/replica/store/meta.ts";
 import { salvageDatabase } from "../../../../src/node/cluster/resync/salvage.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { failureOf, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
@@ -204,7 +204,7 @@ describe("a bucket configuration change (3 nodes)", () => {
     const normalDelivery = isolateAfterChange(cluster, n3);
     await cluster.run(n2.change(CREATE_CARTS));
     n1.kill();
-    n1.disk = new MemoryDisk();
+    n1.disk = new SimulatedDisk();
     cluster.deliveryPolicy = (message) => (isHeartbeat(message, n1) ? [] : normalDelivery(message));
     await cluster.run(n1.start());
     await cluster.time.advance(2_000);
@@ -230,7 +230,7 @@ describe("a bucket configuration change (3 nodes)", () => {
     void n1.change(CREATE_CARTS).catch(() => {});
     await cluster.time.advance(50);
     n1.kill();
-    n1.disk = new MemoryDisk();
+    n1.disk = new SimulatedDisk();
     cluster.deliveryPolicy = normalDelivery;
     await cluster.run(n1.start());
     await cluster.time.advance(500);
@@ -279,7 +279,7 @@ describe("a node without the newest configuration", () => {
     await cluster.run(cluster.node(1).change(CREATE_CARTS));
     await cluster.run(cluster.node(2).change(setW(3)));
     node.kill();
-    node.disk = new MemoryDisk();
+    node.disk = new SimulatedDisk();
     await cluster.run(node.start());
     // The first request arrives before any peer has responded.
     await cluster.run(node.get("k", { bucket: CARTS }));
@@ -296,7 +296,7 @@ describe("a node without the newest configuration", () => {
     const node = cluster.node(3);
     await cluster.run(cluster.node(1).change(CREATE_CARTS));
     node.kill();
-    node.disk = new MemoryDisk();
+    node.disk = new SimulatedDisk();
     cluster.cut([node], [cluster.node(1), cluster.node(2)]);
     await cluster.run(node.start());
     const failure = await failureOf(cluster.run(node.get("k", { bucket: CARTS })));
@@ -313,7 +313,7 @@ describe("a node without the newest configuration", () => {
       const cluster = await openCluster();
       const node = cluster.node(3);
       node.kill();
-      node.disk = new MemoryDisk();
+      node.disk = new SimulatedDisk();
       cluster.cut([node], [cluster.node(1), cluster.node(2)]);
       await cluster.run(node.start());
       const startedAt = cluster.time.now();
@@ -341,7 +341,7 @@ describe("a cluster configuration on disk", () => {
   const first = (peers: string) => firstClusterConfig(parsePeers(peers));
   const THREE_MEMBERS = first("n1=h1:1,n2=h2:2,n3=h3:3");
 
-  async function diskWithCartsBucket(): Promise<MemoryDisk> {
+  async function diskWithCartsBucket(): Promise<SimulatedDisk> {
     const cluster = await openCluster();
     await cluster.run(cluster.node(1).change(CREATE_CARTS));
     cluster.node(2).kill();
@@ -359,7 +359,7 @@ describe("a cluster configuration on disk", () => {
     let from = await (await diskWithCartsBucket()).open();
     // Salvaging copies a database's intact records into a new one. The second round salvages that copy.
     for (let time = 1; time <= 2; time++) {
-      const to = await new MemoryDisk().open();
+      const to = await new SimulatedDisk().open();
       await salvageDatabase({ from, to });
       const found = await findClusterConfig(parseNodeId("n1"), THREE_MEMBERS, to);
       expect([found.isStored, found.clusterConfig.buckets.has(CARTS)]).toEqual([false, true]);
@@ -438,7 +438,7 @@ test("configuration changes never conflict or get lost after acknowledgement und
         await cluster.time.advance(afterMs);
         if (fault === "cut") cluster.cut([victim], others);
         if (fault === "kill" || fault === "wipe") victim.kill();
-        if (fault === "wipe") victim.disk = new MemoryDisk();
+        if (fault === "wipe") victim.disk = new SimulatedDisk();
         // A request to a node that crashed never completes.
         const latest = cluster.time.now() + CHANGE_MS_MAX;
         await cluster.time.runUntil(() => hasEnded || cluster.time.now() > latest);

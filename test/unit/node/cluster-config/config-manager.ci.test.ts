@@ -15,7 +15,7 @@ import {
   type FoundConfig,
 } from "../../../../src/node/replica/store/stored-config.ts";
 import type { StorageWrite } from "../../../../src/ports/storage.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
@@ -40,7 +40,7 @@ function configManagerOf(
 
 test("a configuration that is being stored is not overwritten by its predecessor", async () => {
   const initial = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
-  const storage = await new MemoryDisk().open();
+  const storage = await new SimulatedDisk().open();
   const configManager = configManagerOf(
     "n1",
     { clusterConfig: initial, isStored: false },

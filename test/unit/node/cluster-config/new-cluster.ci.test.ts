@@ -4,7 +4,7 @@
 import { describe, expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
@@ -42,7 +42,7 @@ test("a bucket created during bootstrap survives a full restart and the loss of 
   await cluster.run(n1.put("k", "v", { bucket: CARTS }));
   await cluster.time.advance(60_000);
   for (const node of cluster.nodes) node.kill();
-  n1.disk = new MemoryDisk();
+  n1.disk = new SimulatedDisk();
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   await cluster.time.advance(60_000);
   expect(valueOf(await cluster.run(n2.get("k", { bucket: CARTS })))).toBe("v");
@@ -55,7 +55,7 @@ test("a wiped node fetches the newest configuration when all nodes restart toget
   await cluster.run(n1.change({ kind: "put", name: CARTS, properties: {}, expect: "any" }));
   await cluster.run(n1.put("k", "v", { bucket: CARTS }));
   for (const node of cluster.nodes) node.kill();
-  n1.disk = new MemoryDisk();
+  n1.disk = new SimulatedDisk();
   // The link between n2 and n3 is slow, so they reach n1 before they reach each other.
   cluster.deliveryPolicy = ({ from, to }) => [from !== n1.id && to !== n1.id ? 20 : LATENCY_MS];
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const OPTIONS = { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 };
@@ -27,7 +27,7 @@ test("a member removed as dead rejects requests when it returns, and can rejoin 
   await cluster.time.advance(60_000);
   expect(n1.clusterConfig.layout.transfer?.stage).toBe("planned");
   n4.kill();
-  n4.disk = new MemoryDisk();
+  n4.disk = new SimulatedDisk();
   await cluster.run(n4.start());
   await cluster.time.runUntil(() => n1.clusterConfig.layout.transfer === undefined);
   for (let i = 0; i < 20; i++) {

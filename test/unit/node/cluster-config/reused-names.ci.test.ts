@@ -15,7 +15,7 @@ import { recordKey } from "../../../../src/core/record-key.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { salvageDatabase } from "../../../../src/node/cluster/resync/salvage.ts";
 import { metaKey } from "../../../../src/node/replica/store/meta.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 import { valueOf, VirtualCluster, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
 
@@ -222,7 +222,7 @@ async function salvageWith(
   key: Uint8Array,
   value: Uint8Array | undefined,
 ): Promise<void> {
-  const fresh = new MemoryDisk();
+  const fresh = new SimulatedDisk();
   const [from, to] = [await node.disk.open(), await fresh.open()];
   await from.batch([{ key, value }], { sync: true });
   await salvageDatabase({ from, to, hasAllWrites: false });

@@ -6,7 +6,7 @@ import { parseNodeId } from "../../../../src/core/ids.ts";
 import { Coordinators } from "../../../../src/node/cluster/membership/coordinators.ts";
 import { LEASE_EXPIRY_MS } from "../../../../src/node/cluster/membership/config-lease.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
@@ -23,7 +23,7 @@ async function afterFirstHeartbeat(put: () => Promise<void>) {
       clock: time.clock(),
       clusterConfig: () => CONFIG,
       put,
-      storage: await new MemoryDisk().open(),
+      storage: await new SimulatedDisk().open(),
       telemetry: new RecordingTelemetry(),
     },
   );
@@ -68,7 +68,7 @@ test("a member stops tracking a coordinator-only node whose heartbeats have ende
 /** A member that has granted c1 a lease. `open` starts it again on the same disk. */
 async function memberWithLease(release: string) {
   const time = new VirtualTime({ drain });
-  const storage = await new MemoryDisk().open();
+  const storage = await new SimulatedDisk().open();
   const state = { config: { ...CONFIG, finalisation: { release, identity: "0".repeat(16) } } };
   const open = (): Promise<Coordinators> =>
     Coordinators.open(

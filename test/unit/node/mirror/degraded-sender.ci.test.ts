@@ -2,7 +2,7 @@
 // change logs of N - W + 1 source nodes to catch up, and one of those is running but degraded.
 import { expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { LATENCY_MS } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
@@ -67,7 +67,7 @@ test("a mirror catches up when one source node rejoins with an empty disk and an
   await writeAt(sites, "a", { key: "1" });
   await sites.time.advance(30_000);
   rejoining.kill();
-  rejoining.disk = new MemoryDisk();
+  rejoining.disk = new SimulatedDisk();
   await a.run(rejoining.start());
   await a.untilInSync();
   a.node(5).kill();

@@ -1,7 +1,7 @@
 // A mirror replicates a bucket from a source cluster (a) to a target cluster (b). Each has three
 // nodes, and one source node fails.
 import { expect, test } from "vitest";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { valuesAt, writeAt } from "./support.ts";
 
@@ -55,7 +55,7 @@ test("a mirror catches up after a source node restarts with an empty disk (W=1)"
   const failed = sites.a.node(3);
   await sites.mirror();
   failed.kill();
-  failed.disk = new MemoryDisk();
+  failed.disk = new SimulatedDisk();
   await writeAt(sites, "a", { key: "1" });
   await sites.a.run(failed.start());
   await sites.caughtUp("b");

@@ -3,7 +3,7 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
-import { MemoryStorage } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedStorage } from "../../../support/virtual/simulated-disk.ts";
 import type { SiteName } from "../../../support/virtual/site-network.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
@@ -36,7 +36,7 @@ async function follow(cluster: VirtualCluster, since?: string) {
 
 test("a planned promotion scans no partition, which would prolong the clients' pause", async () => {
   const sites = await mirrored();
-  const scans = vi.spyOn(MemoryStorage.prototype, "scanKeys");
+  const scans = vi.spyOn(SimulatedStorage.prototype, "scanKeys");
   onTestFinished(() => scans.mockRestore());
   await promote(sites, "b");
   expect(scans.mock.calls.length).toBe(0);

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { decodeSiteResponse, encodeSiteRequest } from "../../../../src/core/messages/mirror.ts";
 import { mirrorFindings } from "../../../../src/health/convergence/mirrors.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import type { SiteName } from "../../../support/virtual/site-network.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { differingKeys, reseed, valuesAt, writeAt } from "./support.ts";
@@ -204,7 +204,7 @@ test.each(["rolled-back", "replaced"])(
     await writeAt(sites, "a", { k: "1" });
     await time.advance(2 * CONTACT_MS);
     for (const node of [a.node(1), a.node(2)]) node.losePower();
-    a.node(1).disk = fault === "replaced" ? new MemoryDisk() : older;
+    a.node(1).disk = fault === "replaced" ? new SimulatedDisk() : older;
     await a.run(Promise.all([a.node(1).start(), a.node(3).start()]));
     await time.advance(10_000);
     await a.run(a.node(2).start());

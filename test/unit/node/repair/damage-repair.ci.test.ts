@@ -7,7 +7,7 @@ import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { PEER_REPORTS_MS_MAX } from "../../../../src/node/cluster/resync/resync.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
@@ -213,7 +213,7 @@ test("a corrupt record of a removed bucket is dropped, and does not block a wipe
   const storageKey = recordKey(name, parseKey(utf8("k")));
   n2.disk.rot(storageKey, Uint8Array.of(1, 2, 3));
   n1.kill();
-  n1.disk = new MemoryDisk();
+  n1.disk = new SimulatedDisk();
   await cluster.run(n1.start());
   await cluster.time.advance(4 * REPAIR_DELAY_MS);
   expect(n1.resync).toBeUndefined();

@@ -5,7 +5,7 @@ import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey, type BucketName } from "../../../../src/core/ids.ts";
 import { partitionOfRecordKey, recordKey } from "../../../../src/core/record-key.ts";
 import { partitionsOf } from "../../../../src/core/resync/sources.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
@@ -49,7 +49,7 @@ test("a wiped node does not count towards read quorums of a bucket that it does 
   cluster.heal([n1, n2, n3], [n4, n5]);
   await cluster.untilConnected();
   for (const node of [n1, n2, n3]) node.kill();
-  n1.disk = new MemoryDisk();
+  n1.disk = new SimulatedDisk();
   // n4 and n5 can dial n1 but not the reverse, so n1 cannot fetch the configuration.
   for (const node of [n4, n5]) cluster.network.cut(n1.id, node.id);
   await cluster.run(n1.start());

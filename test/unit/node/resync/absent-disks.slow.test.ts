@@ -2,7 +2,7 @@
 
 import { expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import {
   valueOf,
   VirtualCluster,
@@ -24,13 +24,13 @@ async function open(others: VirtualClusterOptions = {}) {
   /** Restarts the nodes together, on empty disks unless others are given, and returns those that they had. */
   const restart = async (
     nodes: readonly VirtualNode[],
-    disks: readonly MemoryDisk[] = [],
+    disks: readonly SimulatedDisk[] = [],
     flags = {},
-  ): Promise<readonly MemoryDisk[]> => {
+  ): Promise<readonly SimulatedDisk[]> => {
     const before = nodes.map(({ disk }) => disk);
     for (const node of nodes) node.kill();
     for (const [i, node] of nodes.entries()) {
-      node.disk = disks[i] ?? new MemoryDisk();
+      node.disk = disks[i] ?? new SimulatedDisk();
       await cluster.run(node.start(flags));
     }
     await settle();
@@ -98,7 +98,7 @@ test("the first write that an interim directory acknowledges reaches the disk th
   const { cluster, restart, n1, n2, n3 } = await open();
   const disks = [n1.disk, n2.disk, n3.disk];
   n1.kill();
-  n1.disk = new MemoryDisk();
+  n1.disk = new SimulatedDisk();
   await cluster.run(n1.start());
   const write = (): Promise<unknown> => n2.put("k", "v", { w: 3 }).catch(() => undefined);
   while ((await cluster.run(write())) === undefined) await cluster.time.advance(10);
@@ -133,7 +133,7 @@ test.for(["wiped", "rolled back"])(
   "an option that was left set does not accept that the disk is %s",
   async (loss) => {
     const { restart, n1, n2, n3 } = await open();
-    const replacement = loss === "wiped" ? new MemoryDisk() : n3.disk.copy();
+    const replacement = loss === "wiped" ? new SimulatedDisk() : n3.disk.copy();
     await restart([n3], [n3.disk], ACCEPT);
     for (const node of [n1, n3]) node.kill();
     await restart([n2], [n2.disk]);

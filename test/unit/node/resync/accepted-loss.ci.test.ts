@@ -3,7 +3,7 @@
 
 import { expect, test } from "vitest";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import {
   valueOf,
   VirtualCluster,
@@ -36,7 +36,7 @@ async function openWithKeys({ options, ...others }: VirtualClusterOptions = {}) 
   return { cluster, n1, n2, n3 };
 }
 
-function loseDisk(node: VirtualNode, replacement = new MemoryDisk()): void {
+function loseDisk(node: VirtualNode, replacement = new SimulatedDisk()): void {
   node.kill();
   node.disk = replacement;
 }

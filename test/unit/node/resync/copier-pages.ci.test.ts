@@ -16,7 +16,7 @@ import { ScanServer } from "../../../../src/node/cluster/resync/scan-server.ts";
 import { ClientLoad } from "../../../../src/node/background/client-load.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { Storage } from "../../../../src/ports/storage.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
@@ -57,7 +57,7 @@ async function startCopy({
   const clock = time.clock();
   const telemetry = new RecordingTelemetry();
   const serve = async (id: string, entries: Entries): Promise<ScanServer> => {
-    const disk = await new MemoryDisk().open();
+    const disk = await new SimulatedDisk().open();
     await disk.batch(
       entries.map(({ key, record }) => ({ key, value: record.bytes })),
       { sync: true },

@@ -19,7 +19,7 @@ import {
 } from "../../../../src/node/cluster/resync/copier.ts";
 import { ValueSeparatingStorage } from "../../../../src/node/replica/store/values/value-separation.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
@@ -65,7 +65,9 @@ test("a resync that starts over waits again for in-flight writes to time out bef
       highestFence: () => NO_TIMESTAMP,
       siblingsLimit: { applied: () => NO_TIMESTAMP },
       scan: () => Promise.resolve({ kind: "ok", value: EMPTY_PAGE }),
-      storage: new ValueSeparatingStorage(await new MemoryDisk().open(), { isFinal: () => true }),
+      storage: new ValueSeparatingStorage(await new SimulatedDisk().open(), {
+        isFinal: () => true,
+      }),
       telemetry: new RecordingTelemetry(),
       missingPartitions,
     } as Partial<CopierModules> as CopierModules,
@@ -126,7 +128,9 @@ async function startCopier(
         scanned.add(peer);
         return Promise.resolve({ kind: "ok", value: EMPTY_PAGE });
       },
-      storage: new ValueSeparatingStorage(await new MemoryDisk().open(), { isFinal: () => true }),
+      storage: new ValueSeparatingStorage(await new SimulatedDisk().open(), {
+        isFinal: () => true,
+      }),
       telemetry: new RecordingTelemetry(),
       missingPartitions,
     } as Partial<CopierModules> as CopierModules,

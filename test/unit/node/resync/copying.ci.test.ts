@@ -1,7 +1,7 @@
 // A wiped node resyncs by scanning its peers (the sources).
 
 import { expect, test } from "vitest";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const OPTIONS = { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 };
@@ -10,7 +10,7 @@ async function wipeN1AndStartResync(cluster: VirtualCluster): Promise<void> {
   const node = cluster.node(1);
   await cluster.time.advance(1_000);
   node.kill();
-  node.disk = new MemoryDisk();
+  node.disk = new SimulatedDisk();
   await cluster.run(node.start());
   await cluster.time.runUntil(() => node.resync?.progress !== undefined);
 }

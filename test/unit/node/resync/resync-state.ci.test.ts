@@ -25,7 +25,7 @@ import { Directory } from "../../../../src/node/replica/store/directory.ts";
 import { parseResyncEntry, RESYNC_KEY } from "../../../../src/node/cluster/resync/resync-entry.ts";
 import { firstEntries, ResyncState } from "../../../../src/node/cluster/resync/resync-state.ts";
 import type { StorageWrite } from "../../../../src/ports/storage.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
@@ -39,7 +39,7 @@ test("partitions that a node gains while it records a data loss are also marked 
   );
   const fiveReplicas = { ...defaultBucketProperties(5), n: 5 };
   const changed = { ...first, buckets: new Map([[parseBucketName("wide"), fiveReplicas]]) };
-  const storage = await new MemoryDisk().open();
+  const storage = await new SimulatedDisk().open();
   const owner = { clusterId: parseClusterId("c1"), nodeId: N1 };
   const rng = new SeededRng(1);
   // Simulate an earlier run: a new data directory would lack every partition anyway.
@@ -92,7 +92,7 @@ test("partitions that a node gains while it records a data loss are also marked 
 
 test("a new data directory is persisted as in sync even if the configuration changes during the write", async () => {
   const clusterConfig = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3"));
-  const storage = await new MemoryDisk().open();
+  const storage = await new SimulatedDisk().open();
   const directory = await Directory.open(
     { clusterId: parseClusterId("c1"), nodeId: N1 },
     {
@@ -131,7 +131,7 @@ const EARLIER_DIRECTORY_ID = "d".repeat(16);
 /** Opens a new data directory for a node whose cluster changes its configuration by majority vote. */
 async function openResyncState(id: NodeId, first: ClusterConfig) {
   let clusterConfig = first;
-  const storage = await new MemoryDisk().open();
+  const storage = await new SimulatedDisk().open();
   const directory = await Directory.open(
     { clusterId: parseClusterId("c1"), nodeId: id },
     {

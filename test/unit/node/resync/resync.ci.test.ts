@@ -9,7 +9,7 @@ import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { parseRecordKey } from "../../../../src/core/record-key.ts";
 import { metaKey } from "../../../../src/node/replica/store/meta.ts";
 import { salvageDatabase } from "../../../../src/node/cluster/resync/salvage.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
@@ -33,9 +33,9 @@ function recordsOf({ disk }: VirtualNode): readonly string[] {
 async function restartOn(
   cluster: VirtualCluster,
   node: VirtualNode,
-  disk: MemoryDisk,
+  disk: SimulatedDisk,
   options: Parameters<VirtualNode["start"]>[0] = {},
-  prepare: (before: MemoryDisk, disk: MemoryDisk) => Promise<void> = () => Promise.resolve(),
+  prepare: (before: SimulatedDisk, disk: SimulatedDisk) => Promise<void> = () => Promise.resolve(),
 ): Promise<void> {
   node.kill();
   await prepare(node.disk, disk);
@@ -44,7 +44,7 @@ async function restartOn(
 }
 
 /** Salvages a corrupt database, as a starting node would. */
-async function salvage(damaged: MemoryDisk, fresh: MemoryDisk): Promise<void> {
+async function salvage(damaged: SimulatedDisk, fresh: SimulatedDisk): Promise<void> {
   const [from, to] = [await damaged.open(), await fresh.open()];
   await salvageDatabase({ from, to });
   await Promise.all([from.close(), to.close()]);
@@ -73,7 +73,7 @@ test("an in-sync node does not resync when a peer restored from a snapshot repor
   const snapshot = n3.disk.copy();
   // n2 ends up on its third data directory, and knows of the first only from its peers.
   for (const _ of [2, 3]) {
-    await restartOn(cluster, n2, new MemoryDisk());
+    await restartOn(cluster, n2, new SimulatedDisk());
     await cluster.untilConnected();
     await allInSync();
     await cluster.time.advance(10_000);
@@ -121,14 +121,14 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     [
       "wiped",
       {
-        prepareLoss: async (cluster, n1) => () => restartOn(cluster, n1, new MemoryDisk()),
+        prepareLoss: async (cluster, n1) => () => restartOn(cluster, n1, new SimulatedDisk()),
       },
     ],
     [
       "rebuilt from a corrupt database",
       {
         prepareLoss: async (cluster, n1) => () =>
-          restartOn(cluster, n1, new MemoryDisk(), {}, async (damaged, fresh) => {
+          restartOn(cluster, n1, new SimulatedDisk(), {}, async (damaged, fresh) => {
             // Corrupt the first record. The keys of records start with 0x72 ("r").
             const [key = new Uint8Array(0)] =
               damaged.entries().find(([at]) => at[0] === 0x72) ?? [];
@@ -166,7 +166,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
       {
         async prepareLoss(cluster, n1) {
           const outdated = n1.disk.copy();
-          await restartOn(cluster, n1, new MemoryDisk());
+          await restartOn(cluster, n1, new SimulatedDisk());
           await cluster.time.advance(1_000);
           await cluster.untilConnected();
           await cluster.untilInSync();
@@ -233,7 +233,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open({ options: { resyncBytesPerSecond: 500 } });
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     await writeAll(cluster, n1, "v".repeat(2_000));
-    await restartOn(cluster, n1, new MemoryDisk());
+    await restartOn(cluster, n1, new SimulatedDisk());
     await cluster.untilConnected();
     await cluster.time.advance(1_000);
     const partitions = n1.resync?.partitions ?? 0;
@@ -250,7 +250,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const [n1, n3] = [cluster.node(1), cluster.node(3)];
     await writeAll(cluster, n1, "v");
     n3.kill();
-    await restartOn(cluster, n1, new MemoryDisk());
+    await restartOn(cluster, n1, new SimulatedDisk());
     await cluster.time.advance(60_000);
     expect(n1.resync).toMatchObject({
       cause: "lost",
@@ -268,9 +268,9 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     await writeAll(cluster, n1, "v");
     await cluster.time.advance(1_000);
     n2.kill();
-    await restartOn(cluster, n1, new MemoryDisk());
+    await restartOn(cluster, n1, new SimulatedDisk());
     // Two of three votes are lost, which needs consent.
-    n2.disk = new MemoryDisk();
+    n2.disk = new SimulatedDisk();
     await cluster.run(n2.start({ acceptDataLoss: true }));
     await cluster.untilInSync();
     expect([n1, n2].map(recordsOf)).toEqual([recordsOf(n3), recordsOf(n3)]);
@@ -280,7 +280,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await writeAll(cluster, n1, "v");
-    await Promise.all([n1, n2].map((node) => restartOn(cluster, node, new MemoryDisk())));
+    await Promise.all([n1, n2].map((node) => restartOn(cluster, node, new SimulatedDisk())));
     await cluster.time.advance(60_000);
     expect(n1.resync).toMatchObject({
       cause: "lost",
@@ -299,7 +299,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const [n1, n3] = [cluster.node(1), cluster.node(3)];
     await writeAll(cluster, n1, "v");
     n1.kill();
-    n1.disk = new MemoryDisk();
+    n1.disk = new SimulatedDisk();
     await cluster.run(n1.start());
     n1.disk.pause = (work) => (work === "batch" ? new Promise(() => {}) : Promise.resolve());
     await cluster.time.advance(2_000);
@@ -413,7 +413,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     await cluster.run(n1.put("k", "after"));
     await cluster.time.advance(100);
     expect(n1.telemetry.gauge("quarantinedRecords")).toBe(1);
-    await restartOn(cluster, n1, new MemoryDisk(), {}, salvage);
+    await restartOn(cluster, n1, new SimulatedDisk(), {}, salvage);
     await cluster.untilConnected();
     await cluster.untilInSync();
     expect(valueOf(await cluster.run(n1.get("k", { r: 3 })))).toBe("after");
@@ -424,7 +424,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open({ options: { commitQueueMax: 1 } });
     const n1 = cluster.node(1);
     await writeAll(cluster, n1, "v");
-    await restartOn(cluster, n1, new MemoryDisk());
+    await restartOn(cluster, n1, new SimulatedDisk());
     await cluster.untilInSync();
     expect(recordsOf(n1)).toHaveLength(KEYS.length);
   });
@@ -433,7 +433,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open({ options: { resyncBytesPerSecond: 20_000 } });
     const n1 = cluster.node(1);
     await writeAll(cluster, n1, "v".repeat(2_000));
-    await restartOn(cluster, n1, new MemoryDisk());
+    await restartOn(cluster, n1, new SimulatedDisk());
     await cluster.time.runUntil(() => (n1.telemetry.gauge("resyncPartitions") ?? 0) < 128);
     n1.losePower();
     await cluster.run(n1.start());
@@ -448,7 +448,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open();
     const n1 = cluster.node(1);
     await cluster.time.advance(1_000);
-    await restartOn(cluster, n1, new MemoryDisk());
+    await restartOn(cluster, n1, new SimulatedDisk());
     const missing = () => n1.telemetry.gauge("resyncPartitions") ?? 0;
     // Once the first partitions are copied, the disk is full for 5 s.
     await cluster.time.runUntil(() => missing() < 250);
@@ -464,7 +464,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await writeAll(cluster, n2, "before");
-    await restartOn(cluster, n1, new MemoryDisk());
+    await restartOn(cluster, n1, new SimulatedDisk());
     const acknowledged = new Map<string, string>();
     let round = 0;
     while (!n1.isInSync || round === 0) {
@@ -495,7 +495,7 @@ describe("a node that has lost acknowledged writes (N=3 R=W=2)", () => {
     const corrupted = Uint8Array.from(value ?? []);
     corrupted[20] = (corrupted[20] ?? 0) ^ 1;
     n2.disk.rot(key, corrupted);
-    await restartOn(cluster, n1, new MemoryDisk());
+    await restartOn(cluster, n1, new SimulatedDisk());
     await cluster.time.advance(60_000);
     expect(n1.resync).toMatchObject({
       partitions: 1,
@@ -511,7 +511,7 @@ test("a single-node cluster keeps its buckets when its database is salvaged onto
   const properties = { mode: "siblings" } as const;
   await cluster.run(n1.change({ kind: "put", name: bucket, properties, expect: "absent" }));
   await cluster.run(n1.put("k", "v", { bucket }));
-  await restartOn(cluster, n1, new MemoryDisk(), { acceptDataLoss: true }, salvage);
+  await restartOn(cluster, n1, new SimulatedDisk(), { acceptDataLoss: true }, salvage);
   expect(valueOf(await cluster.run(n1.get("k", { bucket })))).toBe("v");
 });
 
@@ -542,7 +542,7 @@ test("while one of two peers is down, a resync copies from the other only once, 
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   await writeAll(cluster, n2, "v");
   await cluster.time.advance(100);
-  await restartOn(cluster, n1, new MemoryDisk());
+  await restartOn(cluster, n1, new SimulatedDisk());
   // After n1's probation, and before its copy begins.
   await cluster.time.advance(3_000);
   n3.kill();
@@ -568,7 +568,7 @@ test("another node may stop as soon as a node no longer reports its resync", asy
     const { request } = leg === "request" ? decodeRequest(payload) : {};
     return request?.kind === "document" && request.question.ask === "accept" ? [] : [1];
   };
-  await restartOn(cluster, n3, new MemoryDisk());
+  await restartOn(cluster, n3, new SimulatedDisk());
   await cluster.untilInSync();
   cluster.deliveryPolicy = () => [1];
   await cluster.time.runUntil(() => n3.resync === undefined);

@@ -6,7 +6,7 @@ import { parseBucketName } from "../../../../src/core/ids.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 import { salvageDatabase } from "../../../../src/node/cluster/resync/salvage.ts";
 import { metaKey } from "../../../../src/node/replica/store/meta.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
@@ -16,7 +16,7 @@ const KEYS = Array.from({ length: 12 }, (_, i) => `key-${i}`);
 
 async function salvage(node: VirtualNode, { hasAllWrites = false } = {}): Promise<void> {
   node.kill();
-  const fresh = new MemoryDisk();
+  const fresh = new SimulatedDisk();
   const [from, to] = [await node.disk.open(), await fresh.open()];
   await salvageDatabase({ from, to, hasAllWrites });
   await Promise.all([from.close(), to.close()]);

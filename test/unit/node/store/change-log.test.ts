@@ -8,7 +8,7 @@ import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.t
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { ChangeLog } from "../../../../src/node/replica/store/change-log.ts";
 import type { StorageWrite } from "../../../../src/ports/storage.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 
 const KEY = recordKey(DEFAULT_BUCKET, parseKey(Uint8Array.of(97)));
 /** More entries than one state write reserves sequence numbers for. */
@@ -20,7 +20,7 @@ const CONFIG = {
 test.each(["failed on a full disk", "was overwritten by an older log state"])(
   "the change log reuses no sequence number after a restart if the batch that reserved it %s",
   async (fault) => {
-    const storage = await new MemoryDisk().open();
+    const storage = await new SimulatedDisk().open();
     const modules = { clock: { wallMs: () => Date.UTC(2026, 0) }, storage };
     const log = await ChangeLog.open(modules);
     const commit = async (

@@ -13,7 +13,7 @@ import type { Layout } from "../../../../src/core/layout/layout.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { Directory } from "../../../../src/node/replica/store/directory.ts";
 import { encodeMeta, decodeMeta } from "../../../../src/node/replica/store/meta.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 
 const layoutOf = (peers: string): Layout => firstClusterConfig(parsePeers(peers)).layout;
@@ -33,7 +33,7 @@ const LAST_TIMESTAMP = timestampOfMs(42);
 
 let seed = 0;
 
-async function open(disk: MemoryDisk, owner = OWNER): Promise<Run> {
+async function open(disk: SimulatedDisk, owner = OWNER): Promise<Run> {
   const storage = await disk.open();
   seed += 1;
   const directory = await Directory.open(owner, {
@@ -56,29 +56,29 @@ async function open(disk: MemoryDisk, owner = OWNER): Promise<Run> {
 }
 
 /** Stores a record, so that the data directory is not empty. */
-function addRecord(disk: MemoryDisk): void {
+function addRecord(disk: SimulatedDisk): void {
   disk.overwrite(recordKey(DEFAULT_BUCKET, parseKey(utf8("k"))), utf8("v"));
 }
 
 /** Finds a metadata entry of the data directory by name. */
-function entryOf(disk: MemoryDisk, name: string): { key: Uint8Array; value: Uint8Array } {
+function entryOf(disk: SimulatedDisk, name: string): { key: Uint8Array; value: Uint8Array } {
   const found = disk.entries().find(([key]) => latin1Text(key).endsWith(name));
   if (found === undefined) throw new Error(`there is no entry '${name}'`);
   return { key: found[0], value: found[1] };
 }
 
-const bytesOf = (disk: MemoryDisk): string => JSON.stringify(disk.entries());
+const bytesOf = (disk: SimulatedDisk): string => JSON.stringify(disk.entries());
 
 describe("a data directory's actor id (the writer's identity in version vectors)", () => {
   test("starts with a random directory id and generation 1", async () => {
-    const [one, other] = [await open(new MemoryDisk()), await open(new MemoryDisk())];
+    const [one, other] = [await open(new SimulatedDisk()), await open(new SimulatedDisk())];
     expect(one.directory.actor).toMatch(/^[0-9a-f]{16}00000001$/);
     expect(other.directory.actor).not.toBe(one.directory.actor);
     expect(one.directory.ceiling).toBe(NO_TIMESTAMP);
   });
 
   test("is unchanged by clean restarts", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const first = await open(disk);
     await first.end("close");
     for (let i = 0; i < 3; i++) {
@@ -91,7 +91,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
 
   test("never reverts to an earlier generation after a renewal, however the process ends", async () => {
     for (const how of ["close", "kill", "losePower"] as const) {
-      const disk = new MemoryDisk();
+      const disk = new SimulatedDisk();
       const first = await open(disk);
       const seen = new Set([first.directory.actor]);
       await first.directory.renewActor();
@@ -107,7 +107,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
   });
 
   test("differs between two processes started from copies of one crashed disk", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     await (await open(disk)).end("kill");
     const copy = disk.copy();
     const [one, other] = [await open(disk), await open(copy)];
@@ -116,7 +116,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
   });
 
   test("is unchanged if its next generation cannot be stored", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const { directory } = await open(disk);
     const before = directory.actor;
     disk.fail("batch", { kind: "no-space" });
@@ -125,7 +125,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
   });
 
   test("is unchanged by a power loss after a clean stop", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const first = await open(disk);
     await first.end("close");
     disk.losePower();
@@ -135,7 +135,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
   test.each(["kill", "losePower"] as const)(
     "gets a higher generation after every crash (%s), including one that follows a clean restart",
     async (crash) => {
-      const disk = new MemoryDisk();
+      const disk = new SimulatedDisk();
       const actors: string[] = [];
       for (const end of [crash, crash, "close", crash, crash] as const) {
         const run = await open(disk);
@@ -151,7 +151,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
   );
 
   test("is durable as soon as open() returns", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const first = await open(disk);
     await first.end("losePower");
     const second = await open(disk);
@@ -160,7 +160,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
   });
 
   test("is flushed from the write-ahead log by a clean stop, unless the disk is full", async () => {
-    const storage = await new MemoryDisk().open();
+    const storage = await new SimulatedDisk().open();
     const flush = vi.spyOn(storage, "flush");
     const modules = { clock, storage, layout: LAYOUT, rng: new SeededRng(0) };
     const directory = await Directory.open(OWNER, modules);
@@ -171,7 +171,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
   });
 
   test("changes if the clean stop was not synced before a power loss", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const first = await open(disk);
     disk.pause = (work) => (work === "sync" ? new Promise(() => {}) : Promise.resolve());
     void first.end("close");
@@ -185,7 +185,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
 
 describe("the stored upper limit on assigned timestamps (the timestamp ceiling)", () => {
   test("survives a power loss", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     await Directory.open(OWNER, { clock, storage, layout: LAYOUT, rng: new SeededRng(1) });
     await storage.batch([Directory.ceilingWrite(timestampOfMs(1_234))], { sync: true });
@@ -194,7 +194,7 @@ describe("the stored upper limit on assigned timestamps (the timestamp ceiling)"
   });
 
   test("is lowered to the last assigned timestamp by a clean stop", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     const directory = await Directory.open(OWNER, {
       clock,
@@ -211,7 +211,7 @@ describe("the stored upper limit on assigned timestamps (the timestamp ceiling)"
 
 describe("the directory state reported to peers", () => {
   test("consists of the directory id, the incarnation and the number of synced batches", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const run = await open(disk);
     const { directory } = run;
     const directoryId = directory.actor.slice(0, 16);
@@ -232,7 +232,7 @@ describe("the directory state reported to peers", () => {
   });
 
   test("counts a batch that reached the disk without confirmation only after a restart", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const run = await open(disk);
     const { directory } = run;
     const { key, value } = directory.positionWrite();
@@ -245,7 +245,7 @@ describe("the directory state reported to peers", () => {
 
 describe("a data directory's identity", () => {
   test("renew() stores the next actor generation before using it", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const run = await open(disk);
     const { directory } = run;
     const id = directory.actor.slice(0, 16);
@@ -261,7 +261,7 @@ describe("a data directory's identity", () => {
   });
 
   test("replace() stores a new directory id and the given entries atomically", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const run = await open(disk);
     const { directory } = run;
     const before = directory.actor;
@@ -281,7 +281,7 @@ describe("a data directory's identity", () => {
   });
 
   test("open() writes the given initial entries only to a new directory", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     for (const [isNew, text] of [
       [true, "first"],
       [false, "second"],
@@ -297,7 +297,7 @@ describe("a data directory's identity", () => {
 });
 
 describe("opening a data directory fails without writing", () => {
-  async function openError(disk: MemoryDisk, owner = OWNER, layout = LAYOUT) {
+  async function openError(disk: SimulatedDisk, owner = OWNER, layout = LAYOUT) {
     const before = { contents: bytesOf(disk), batches: disk.calls.batch };
     const storage = await disk.open();
     const opened = Directory.open(owner, { clock, storage, layout, rng: new SeededRng(1) });
@@ -307,8 +307,8 @@ describe("opening a data directory fails without writing", () => {
     return error;
   }
 
-  async function usedDisk(): Promise<MemoryDisk> {
-    const disk = new MemoryDisk();
+  async function usedDisk(): Promise<SimulatedDisk> {
+    const disk = new SimulatedDisk();
     const run = await open(disk);
     const { directory } = run;
     const { key, value } = directory.positionWrite();
@@ -422,7 +422,7 @@ describe("opening a data directory fails without writing", () => {
 describe("the time since which only the current release has used a data directory", () => {
   const START_MS = clock.wallMs();
   // Starts and cleanly stops a node at the wall-clock time `ms`.
-  async function sinceAt(disk: MemoryDisk, ms: number): Promise<number> {
+  async function sinceAt(disk: SimulatedDisk, ms: number): Promise<number> {
     const storage = await disk.open();
     const modules = { clock: { wallMs: () => ms }, storage, layout: LAYOUT };
     const directory = await Directory.open(OWNER, { ...modules, rng: new SeededRng(ms) });
@@ -432,14 +432,14 @@ describe("the time since which only the current release has used a data director
   }
 
   test("is 0 if this release created the directory", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     expect(await sinceAt(disk, START_MS)).toBe(0);
     addRecord(disk);
     expect(await sinceAt(disk, START_MS + 1)).toBe(0);
   });
 
   test("is reset after each run of release 0.1.0, which drops unknown fields", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     await sinceAt(disk, START_MS);
     for (const ms of [START_MS + 100, START_MS + 200]) {
       const { key, value } = entryOf(disk, "identity");
@@ -451,7 +451,7 @@ describe("the time since which only the current release has used a data director
   });
 
   test("is reset after a run of any other release", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     await sinceAt(disk, START_MS);
     const { key, value } = entryOf(disk, "identity");
     const other = { ...(decodeMeta(key, value) as object), release: "99.0.0", since: START_MS - 5 };
@@ -460,14 +460,14 @@ describe("the time since which only the current release has used a data director
   });
 
   test("is the node's start time if the directory was salvaged from a corrupt database", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     addRecord(disk);
     // Records without an identity entry are what a salvage leaves.
     expect(await sinceAt(disk, START_MS)).toBe(START_MS);
   });
 
   test("is capped at the current time if the clock was ahead", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     addRecord(disk);
     await sinceAt(disk, START_MS + 1_000_000);
     expect(await sinceAt(disk, START_MS)).toBe(START_MS);
@@ -476,14 +476,14 @@ describe("the time since which only the current release has used a data director
 
 describe("once an upgrade is finalised, the data directory", () => {
   const configEntry = { key: utf8("mdocument"), value: utf8("final") };
-  const formatOf = (disk: MemoryDisk): unknown => {
+  const formatOf = (disk: SimulatedDisk): unknown => {
     const { key, value } = entryOf(disk, "identity");
     return (decodeMeta(key, value) as Record<string, unknown>)["format"];
   };
 
   test("switches to format 2 in the same atomic write that stores the configuration", async () => {
     for (const survivingBatches of [0, 1]) {
-      const disk = new MemoryDisk();
+      const disk = new SimulatedDisk();
       const storage = await disk.open();
       const modules = { clock, storage, layout: LAYOUT, rng: new SeededRng(1) };
       const directory = await Directory.open(OWNER, modules);
@@ -499,7 +499,7 @@ describe("once an upgrade is finalised, the data directory", () => {
   });
 
   test("switches to format 2 with the next write of its identity, if the first attempt to switch failed", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const { directory } = await open(disk);
     const failed = directory.finalise([configEntry], () => Promise.reject(new Error("in doubt")));
     await expect(failed).rejects.toThrow("in doubt");
@@ -508,7 +508,7 @@ describe("once an upgrade is finalised, the data directory", () => {
   });
 
   test("is created in format 2 if a finalised configuration was salvaged", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     const modules = { clock, storage, layout: LAYOUT, rng: new SeededRng(1), isFinal: true };
     await Directory.open(OWNER, modules);
@@ -518,7 +518,7 @@ describe("once an upgrade is finalised, the data directory", () => {
 
 describe("the member list stored in a data directory", () => {
   const other = layoutOf("n1=h:1,n2=h:2");
-  async function reopen(disk: MemoryDisk, layout: Layout, acceptLayout = false): Promise<void> {
+  async function reopen(disk: SimulatedDisk, layout: Layout, acceptLayout = false): Promise<void> {
     const storage = await disk.open();
     const modules = { clock, storage, layout, acceptLayout, rng: new SeededRng(1) };
     await (await Directory.open(OWNER, modules)).close(NO_TIMESTAMP);
@@ -526,14 +526,14 @@ describe("the member list stored in a data directory", () => {
   }
 
   test("matches the same members in another order and at other addresses", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     await reopen(disk, LAYOUT);
     const sameElsewhere = reopen(disk, layoutOf("n3=x:9,n1=y:8,n2@b=z:7"));
     await expect(sameElsewhere).resolves.toBeUndefined();
   });
 
   test("may change while no key is stored, which gives the directory a new id", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const { directory } = await open(disk);
     disk.kill();
     const modules = { clock, storage: await disk.open(), layout: other, rng: new SeededRng(0) };
@@ -543,7 +543,7 @@ describe("the member list stored in a data directory", () => {
   });
 
   test("is replaced permanently if the caller accepts a different list (acceptLayout)", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     await reopen(disk, LAYOUT);
     addRecord(disk);
     await expect(reopen(disk, other)).rejects.toThrow("placed on the members");
@@ -554,7 +554,7 @@ describe("the member list stored in a data directory", () => {
   });
 
   test("is added if an earlier release did not record it", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     await reopen(disk, LAYOUT);
     const { key, value } = entryOf(disk, "identity");
     const { placement: _, ...identity } = decodeMeta(key, value) as Record<string, unknown>;

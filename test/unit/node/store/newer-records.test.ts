@@ -6,7 +6,7 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { EMPTY_BYTES } from "../../../../src/core/encoding/bytes.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import { salvageDatabase } from "../../../../src/node/cluster/resync/salvage.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { newerBytes } from "../../../support/fakes/newer-version.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, APPLIED, refused, ReplicaHarness, writeOf } from "../support.ts";
@@ -59,7 +59,7 @@ test("a listing that covers a record in a newer format fails with newer-record",
 });
 
 test("salvaging a database never replaces a record in a newer format with one in the current format", async () => {
-  const [from, to] = [new MemoryDisk(), new MemoryDisk()];
+  const [from, to] = [new SimulatedDisk(), new SimulatedDisk()];
   const [source, target] = [await from.open(), await to.open()];
   await source.batch([{ key: KEY, value: NEWER }], { sync: true });
   expect(await salvageDatabase({ from: source, to: target })).toEqual({

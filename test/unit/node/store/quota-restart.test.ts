@@ -8,7 +8,7 @@ import { discardWrongTrees } from "../../../../src/node/maintenance/repair/tree-
 import { CHECKPOINT_EVERY_MS } from "../../../../src/node/maintenance/resumable-scan.ts";
 import { QuotaCounter } from "../../../../src/node/maintenance/usage/quota-counter.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import type { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import type { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 import { keysOfPartitionZero, ReplicaHarness, writeOf } from "../support.ts";
 
@@ -20,7 +20,7 @@ const PAGES = PARTITION_COUNT + 2;
 const PAGE_MS = 1_000;
 
 /** Starts a replica whose counter takes a second for each page. */
-async function start(disk?: MemoryDisk, prepare?: (harness: ReplicaHarness) => Promise<void>) {
+async function start(disk?: SimulatedDisk, prepare?: (harness: ReplicaHarness) => Promise<void>) {
   const harness = await ReplicaHarness.open({}, disk);
   const { store, telemetry, time } = harness;
   await prepare?.(harness);

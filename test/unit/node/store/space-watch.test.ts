@@ -6,7 +6,7 @@
 
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import {
   storageKeyOf,
   APPLIED,
@@ -28,7 +28,7 @@ const DIRECTORY_BYTES = EMPTY_DISK.capacityBytes - EMPTY_DISK.freeBytes;
 
 /** A harness with `freeBytes` of free space and a watermark of 10,000 bytes. */
 async function harnessWith(freeBytes: number, opts: { recordCacheBytes?: number } = {}) {
-  const disk = new MemoryDisk();
+  const disk = new SimulatedDisk();
   disk.capacityBytes = freeBytes + DIRECTORY_BYTES;
   return ReplicaHarness.open({ diskFreeBytesMin: WATERMARK, ...opts }, disk);
 }

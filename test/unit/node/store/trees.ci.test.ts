@@ -12,7 +12,7 @@ import { TreeBuilder } from "../../../../src/node/maintenance/repair/tree-builde
 import { TreeCheck } from "../../../../src/node/maintenance/repair/tree-check.ts";
 import { decodeMeta, encodeMeta, metaKey } from "../../../../src/node/replica/store/meta.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { withPrefix, inconsistentTrees } from "../../../support/virtual/stored-trees.ts";
 import {
@@ -27,7 +27,7 @@ const KEYS = keysOfPartitionZero(1_300);
 const [KEY = "", OTHER = ""] = KEYS;
 
 // Starts a replica on the disk, after crashing any replica that was using it.
-async function open(disk = new MemoryDisk()): Promise<ReplicaHarness> {
+async function open(disk = new SimulatedDisk()): Promise<ReplicaHarness> {
   disk.kill();
   const harness = await ReplicaHarness.open(
     { separatedBytesMin: 200, commitQueueMax: 2_000 },
@@ -138,7 +138,7 @@ test.for([true, false])(
   },
 );
 
-const CAUSES_OF_STALE_TREES: Record<string, (disk: MemoryDisk) => MemoryDisk> = {
+const CAUSES_OF_STALE_TREES: Record<string, (disk: SimulatedDisk) => SimulatedDisk> = {
   "a run of release 0.6.0": (disk) => {
     const key = metaKey("identity");
     const identity = decodeMeta(key, disk.get(key) ?? key) as object;
@@ -150,7 +150,7 @@ const CAUSES_OF_STALE_TREES: Record<string, (disk: MemoryDisk) => MemoryDisk> = 
     return disk;
   },
   "the salvage of a corrupt database": (disk) => {
-    const salvaged = new MemoryDisk();
+    const salvaged = new SimulatedDisk();
     for (const { key, value } of withPrefix(disk.entries(), "r")) salvaged.overwrite(key, value);
     return salvaged;
   },

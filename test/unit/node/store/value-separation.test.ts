@@ -11,7 +11,7 @@ import {
   SEPARATED_BYTES_MIN,
   ValueSeparatingStorage,
 } from "../../../../src/node/replica/store/values/value-separation.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { storageKeyOf, textOf, writeOf } from "../support.ts";
 
@@ -20,12 +20,12 @@ const ALL_RECORDS = { after: utf8("r"), before: utf8("s") };
 const PAGE = { entriesMax: 1_000, bytesMax: 64 * 1024 * 1024 };
 const LARGE = "x".repeat(SEPARATED_BYTES_MIN);
 
-let disk = new MemoryDisk();
+let disk = new SimulatedDisk();
 let isFinal = true;
 let storage: ValueSeparatingStorage;
 
 beforeEach(async () => {
-  disk = new MemoryDisk();
+  disk = new SimulatedDisk();
   isFinal = true;
   storage = new ValueSeparatingStorage(await disk.open(), { isFinal: () => isFinal });
 });
@@ -123,7 +123,7 @@ test("once a large record has been read, later reads fetch metadata and value in
 });
 
 test("a batch of small records is passed to the storage unchanged", async () => {
-  const inner = await new MemoryDisk().open();
+  const inner = await new SimulatedDisk().open();
   const batch = vi.spyOn(inner, "batch");
   const { key, record } = writeOf("k", "small");
   const writes = [{ key, value: record.bytes, replacedBytes: 0 }];

@@ -7,7 +7,7 @@ import { mergeRecent, recentOf } from "../../../../src/core/version/recent-write
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import { WriteHistory } from "../../../../src/node/replica/store/history/write-history.ts";
 import type { Storage, StorageWrite } from "../../../../src/ports/storage.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
@@ -35,7 +35,7 @@ class BusyKey {
 
   static async open(): Promise<BusyKey> {
     const busy = new BusyKey();
-    busy.storage = await new MemoryDisk().open();
+    busy.storage = await new SimulatedDisk().open();
     await busy.restart();
     return busy;
   }

@@ -10,7 +10,7 @@ import { NO_BALLOT, timestampOfBallot } from "../../../../src/core/version/stron
 import { unconfirmedBytes } from "../../../../src/core/version/unconfirmed.ts";
 import { Node } from "../../../../src/node/wiring/node.ts";
 import { GcWatermark } from "../../../../src/node/replica/store/gc-watermark.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import { needsPreviousReleases, RELEASE_0_5_0 } from "../../../support/previous-release/release.ts";
 import { restartAllOn } from "../../../support/previous-release/restart-all.ts";
@@ -148,7 +148,7 @@ test("a wiped node stores its peers' minimum write timestamp before its resync c
   await cluster.time.advance(10_000);
   const watermarkMs = 1_000 * (node.telemetry.gauge("gcWatermark") ?? Infinity);
   node.kill();
-  node.disk = new MemoryDisk();
+  node.disk = new SimulatedDisk();
   // A scrub pass would also store it, but only after the resync.
   await cluster.run(node.start({ antiEntropyKeysPerSecond: 0 }));
   await cluster.time.runUntil(() => !node.isInSync);

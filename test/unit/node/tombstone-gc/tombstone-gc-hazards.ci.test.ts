@@ -12,7 +12,7 @@ import {
   type RecordKey,
 } from "../../../../src/core/record-key.ts";
 import { RESTART_MS_MAX } from "../../../../src/node/cluster/resync/copier.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import {
   valueOf,
   VirtualCluster,
@@ -63,7 +63,7 @@ async function untilCollected(cluster: VirtualCluster, key: string): Promise<voi
 async function replaceDisk(
   cluster: VirtualCluster,
   node: VirtualNode,
-  disk = new MemoryDisk(),
+  disk = new SimulatedDisk(),
 ): Promise<void> {
   node.kill();
   node.disk = disk;
@@ -74,8 +74,8 @@ async function replaceDisk(
 }
 
 /** A copy of the disk that has silently lost the key's record. */
-function diskWithoutKey(disk: MemoryDisk, key: string): MemoryDisk {
-  const rest = new MemoryDisk();
+function diskWithoutKey(disk: SimulatedDisk, key: string): SimulatedDisk {
+  const rest = new SimulatedDisk();
   const lost = storageKeyOf(key).toString();
   for (const [storageKey, value] of disk.entries()) {
     if (storageKey.toString() !== lost) rest.overwrite(storageKey, value);
@@ -121,8 +121,8 @@ describe("tombstone GC does not resurrect a deleted key", () => {
     await untilCollected(cluster, key);
     offline.kill();
     for (const [node, disk] of [
-      [n2, new MemoryDisk()],
-      [n3, new MemoryDisk()],
+      [n2, new SimulatedDisk()],
+      [n3, new SimulatedDisk()],
       [n1, snapshot],
     ] as const) {
       node.kill();
@@ -224,7 +224,7 @@ describe("tombstone GC keeps a live value", () => {
     // A write after the snapshot, so that the peers can detect the rollback.
     await cluster.run(node.put("other", "v", { w: 3 }));
     await cluster.time.advance(10_000);
-    await replaceDisk(cluster, node, how === "replaced" ? new MemoryDisk() : snapshot);
+    await replaceDisk(cluster, node, how === "replaced" ? new SimulatedDisk() : snapshot);
     for (const key of keys) {
       expect(valueOf(await cluster.run(node.get(key, { bucket: BUCKET })))).toBe("v");
     }

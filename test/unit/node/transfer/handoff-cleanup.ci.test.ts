@@ -13,7 +13,7 @@ import { partitionOfRecordKey, recordKey } from "../../../../src/core/record-key
 import { metaKey, encodeMeta } from "../../../../src/node/replica/store/meta.ts";
 import { HandoffCleanup } from "../../../../src/node/maintenance/transfer/handoff-cleanup.ts";
 import { ValueSeparatingStorage } from "../../../../src/node/replica/store/values/value-separation.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
@@ -49,7 +49,7 @@ async function firstDeleteAt({
   const stored = Array.from({ length: 50 }, (_, i) =>
     recordKey(DEFAULT_BUCKET, parseKey(utf8(`k${i}`))),
   );
-  const storage = new ValueSeparatingStorage(await new MemoryDisk().open(), {
+  const storage = new ValueSeparatingStorage(await new SimulatedDisk().open(), {
     isFinal: () => true,
   });
   const cleared = { key: CLEARED_KEY, value: encodeMeta(CLEARED_KEY, clearedEpoch) };

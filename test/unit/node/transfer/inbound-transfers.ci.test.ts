@@ -3,7 +3,7 @@ import { parseNodeId } from "../../../../src/core/ids.ts";
 import { changedConfig, type ConfigChange } from "../../../../src/core/layout/config-change.ts";
 import { InboundTransfers } from "../../../../src/node/maintenance/transfer/inbound-transfers.ts";
 import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 
 const id = parseNodeId("n4");
@@ -18,7 +18,7 @@ test("if a join is cancelled and restarted, a partition copy from the first atte
     change({ kind: "advance", epoch: clusterConfig.layout.epoch.number });
   };
   startTransfer();
-  const storage = await new MemoryDisk().open();
+  const storage = await new SimulatedDisk().open();
   const inboundTransfers = await InboundTransfers.open(id, {
     clusterConfig: () => clusterConfig,
     checkDrained: () => true,
@@ -45,7 +45,7 @@ test("after a restart during a rebalance, the gauge shows the partitions that ar
   const founded = clusterConfigOf(["n1", "n2", "n3"].map(parseNodeId));
   const planned = changedConfig(founded, additionOf({ id }));
   const moving = changedConfig(planned, { kind: "advance", epoch: planned.layout.epoch.number });
-  const storage = await new MemoryDisk().open();
+  const storage = await new SimulatedDisk().open();
   const start = (telemetry: RecordingTelemetry): Promise<InboundTransfers> =>
     InboundTransfers.open(id, {
       clusterConfig: () => moving,

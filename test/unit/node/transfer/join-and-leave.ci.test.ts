@@ -6,7 +6,7 @@ import { parseBucketName } from "../../../../src/core/ids.ts";
 import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { failureOf, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
@@ -113,7 +113,7 @@ describe("a decommissioned node", () => {
       "directory-refused",
       expect.stringContaining("n1 has left the cluster"),
     ]);
-    n1.disk = new MemoryDisk();
+    n1.disk = new SimulatedDisk();
     await cluster.run(n1.start());
     await cluster.run(cluster.node(2).change(additionOf(n1)));
     await cluster.untilRebalanced();

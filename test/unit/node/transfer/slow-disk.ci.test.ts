@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { sleep } from "../../../../src/ports/clock.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 /** Longer than the failure detector's timeout. */
@@ -35,7 +35,7 @@ describe("one slow disk under load", () => {
     const cluster = await withSlowDisk();
     const n3 = cluster.node(3);
     n3.kill();
-    n3.disk = new MemoryDisk();
+    n3.disk = new SimulatedDisk();
     await cluster.run(n3.start());
     await cluster.time.advance(ENOUGH_MS);
     expect(n3.resync).toBeUndefined();

@@ -1,5 +1,5 @@
 // Membership changes in clusters of one or two nodes.
-// A node's `initialConfig` stands for its --peers list, and a new `MemoryDisk` wipes it.
+// A node's `initialConfig` stands for its --peers list, and a new `SimulatedDisk` wipes it.
 
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { describe, expect, test } from "vitest";
@@ -7,7 +7,7 @@ import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
@@ -42,7 +42,7 @@ test.each(["lww", "siblings", "strong"] as const)(
     n1.kill();
     await cluster.untilRebalanced();
     await expectAllKeysReadable(cluster, n2);
-    n1.disk = new MemoryDisk();
+    n1.disk = new SimulatedDisk();
     n1.initialConfig = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1"));
     await cluster.run(n1.start());
     await cluster.run(n2.change(additionOf(n1)));
@@ -56,7 +56,7 @@ describe("a wiped node started with its original peer list", () => {
     const { cluster, n1, n2 } = await growToTwoNodes("lww");
     const key = KEYS.find((it) => n2.record(it) !== undefined) ?? "";
     n1.kill();
-    n1.disk = new MemoryDisk();
+    n1.disk = new SimulatedDisk();
     await cluster.run(n1.start());
     await cluster.time.advance(10_000);
     const failure = await cluster.errorOf(n1.get(key));
@@ -79,7 +79,7 @@ describe("a wiped node started with its original peer list", () => {
     await cluster.untilRebalanced();
     n2.kill();
     n1.kill();
-    n1.disk = new MemoryDisk();
+    n1.disk = new SimulatedDisk();
     await cluster.run(n1.start());
     await cluster.time.advance(60_000);
     expect((await cluster.errorOf(n1.get("k"))).code).toBe("starting-or-draining");

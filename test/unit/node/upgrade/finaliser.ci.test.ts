@@ -10,7 +10,7 @@ import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { clusterConfigJson } from "../../../../src/core/layout/config-json.ts";
 import { salvageDatabase } from "../../../../src/node/cluster/resync/salvage.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { encodeMeta, decodeMeta } from "../../../../src/node/replica/store/meta.ts";
 import {
   failureOf,
@@ -298,7 +298,7 @@ describe("in a finalised cluster (one that can no longer be rolled back)", () =>
     const cluster = await VirtualCluster.open();
     const n2 = cluster.node(2);
     n2.kill();
-    n2.disk = new MemoryDisk();
+    n2.disk = new SimulatedDisk();
     await cluster.run(n2.start());
     await cluster.untilConnected();
     const n4 = await cluster.join();
@@ -314,7 +314,7 @@ describe("in a finalised cluster (one that can no longer be rolled back)", () =>
     const cluster = await VirtualCluster.open();
     const n2 = cluster.node(2);
     for (const node of cluster.nodes) node.kill();
-    const salvaged = new MemoryDisk();
+    const salvaged = new SimulatedDisk();
     const [from, to] = [await n2.disk.open(), await salvaged.open()];
     await salvageDatabase({ from, to });
     await to.close();

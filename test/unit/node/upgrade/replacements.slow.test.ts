@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { clusterConfigText } from "../../../../src/core/layout/config-json.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { Node } from "../../../../src/node/wiring/node.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import { needsPreviousReleases } from "../../../support/previous-release/release.ts";
 import { restartAllOn } from "../../../support/previous-release/restart-all.ts";
@@ -23,7 +23,7 @@ test.skipIf(!needsPreviousReleases())(
     const replaceN2 = async (): Promise<string | undefined> => {
       const former = n1.clusterConfig.voters?.get(n2.id);
       n2.kill();
-      n2.disk = new MemoryDisk();
+      n2.disk = new SimulatedDisk();
       n2.program = Node;
       await cluster.run(n2.start());
       await cluster.time.advance(15_000);

@@ -5,7 +5,7 @@ import { PEER_REPORTS_MS_MAX } from "../../../../node/cluster/resync/resync.ts";
 import { sleep } from "../../../../ports/clock.ts";
 import { Machine, type MachineModules } from "../../../../simulation/machine.ts";
 import type { NodeId } from "../../../../core/ids.ts";
-import { MemoryDisk } from "../../../../simulation/adapters/memory-storage.ts";
+import { MemoryDisk } from "../../../../simulation/adapters/memory-disk.ts";
 
 /** How long an fsync takes. */
 const SYNC_MS = 1;
@@ -27,7 +27,7 @@ export class PlayingMachine extends Machine {
   #isPaused = false;
 
   constructor(id: NodeId, { clusterConfig, ...modules }: PlayingMachineModules) {
-    super({ id, requestTimeoutMaxMs: REQUEST_MS_MAX }, modules);
+    super({ id, requestTimeoutMaxMs: REQUEST_MS_MAX }, modules, new MemoryDisk());
     this.#clusterConfig = clusterConfig;
   }
 
@@ -40,7 +40,7 @@ export class PlayingMachine extends Machine {
 
   start(): void {
     if (this.isUp) return;
-    this.disk.pause = (work) => (work === "sync" ? sleep(this.clock, SYNC_MS) : Promise.resolve());
+    this.disk.sync = () => sleep(this.clock, SYNC_MS);
     const life = this.lives + 1;
     const fail = (error: unknown): void => {
       this.telemetry.log.error({ err: messageOf(error) }, "the process exited after a fatal error");

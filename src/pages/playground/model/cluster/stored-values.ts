@@ -4,7 +4,7 @@ import { parseKey, type Key } from "../../../../core/ids.ts";
 import { recordKey } from "../../../../core/record-key.ts";
 import { decodeRecord } from "../../../../core/version/record.ts";
 import type { Version } from "../../../../core/version/version.ts";
-import type { MemoryDisk } from "../../../../simulation/adapters/memory-storage.ts";
+import type { MemoryDisk } from "../../../../simulation/adapters/memory-disk.ts";
 
 /** The only key in the playground. */
 export const KEY: Key = parseKey(utf8("cart"));

@@ -1,5 +1,5 @@
-import { copyBytes, equalBytes } from "../../core/encoding/bytes.ts";
-import { KvError } from "../../core/errors.ts";
+import { copyBytes, equalBytes } from "../../../src/core/encoding/bytes.ts";
+import { KvError } from "../../../src/core/errors.ts";
 import {
   sizeOfBatch,
   StorageError,
@@ -11,9 +11,10 @@ import {
   type StorageErrorKind,
   type StoragePage,
   type StorageWrite,
-} from "../../ports/storage.ts";
+} from "../../../src/ports/storage.ts";
+import { CAPACITY_BYTES, pageOf } from "../../../src/simulation/adapters/memory-disk.ts";
 import { DiskImage } from "./disk-image.ts";
-import type { StorageSpace } from "../../core/limits/free-space.ts";
+import type { StorageSpace } from "../../../src/core/limits/free-space.ts";
 
 /**
  * The points at which a call can be delayed: before a `getMany` reads and before it returns, before a batch is written
@@ -36,11 +37,8 @@ interface Call {
   readonly sync: boolean;
 }
 
-/** Large enough never to fill. */
-const CAPACITY_BYTES = 2 ** 50;
-
-/** The disk of one node: it outlives the processes that open it, one at a time. */
-export class MemoryDisk {
+/** A disk in memory, with faults to inject. It outlives the processes that open it, one at a time. */
+export class SimulatedDisk {
   /** Calls so far, by all processes. `sync` counts the batches that asked for it. */
   readonly calls = { getMany: 0, batch: 0, sync: 0 };
   /** The number of values returned so far, and the most bytes returned by one call. */
@@ -58,12 +56,12 @@ export class MemoryDisk {
   failSpace = false;
   readonly #image = new DiskImage();
   readonly #faults = new Map<"getMany" | "batch", Fault>();
-  #open: MemoryStorage | undefined;
+  #open: SimulatedStorage | undefined;
   #created = false;
   #lostBeforeSync = false;
 
   /** @throws KvError `directory-in-use`, `directory-damaged`, `disk-full` */
-  async open(): Promise<MemoryStorage> {
+  async open(): Promise<SimulatedStorage> {
     if (this.#open !== undefined) {
       throw new KvError("directory-in-use", "the disk is open already");
     }
@@ -73,7 +71,7 @@ export class MemoryDisk {
     if (this.freeBytes <= 0) throw new KvError("disk-full", "the disk has no room to open");
     this.#created = true;
     this.#image.recover();
-    const storage: MemoryStorage = new MemoryStorage(this.#image, {
+    const storage: SimulatedStorage = new SimulatedStorage(this.#image, {
       begin: (call) => this.#begin(call),
       pause: (work) => this.pause(work),
       space: () => {
@@ -111,8 +109,8 @@ export class MemoryDisk {
   }
 
   /** A disk with the same entries, as if they had been copied file by file. */
-  copy(): MemoryDisk {
-    const copy = new MemoryDisk();
+  copy(): SimulatedDisk {
+    const copy = new SimulatedDisk();
     for (const [key, value] of this.entries()) copy.overwrite(key, value);
     return copy;
   }
@@ -182,7 +180,7 @@ export class MemoryDisk {
   }
 }
 
-interface MemoryStorageModules {
+interface SimulatedStorageModules {
   readonly begin: (call: Call) => Fault | undefined;
   readonly pause: (work: DiskWork) => Promise<void>;
   readonly space: () => StorageSpace;
@@ -193,10 +191,10 @@ interface MemoryStorageModules {
   readonly onClose: () => void;
 }
 
-/** An in-memory storage as opened by one process. Created by {@link MemoryDisk.open}. */
-export class MemoryStorage implements Storage {
+/** An in-memory storage as opened by one process. Created by {@link SimulatedDisk.open}. */
+export class SimulatedStorage implements Storage {
   readonly #image: DiskImage;
-  readonly #modules: MemoryStorageModules;
+  readonly #modules: SimulatedStorageModules;
   readonly #underWay = new Set<Promise<unknown>>();
   /** Batches take effect one after the other, in the order of the calls. */
   #lastBatch: Promise<unknown> = Promise.resolve();
@@ -204,7 +202,7 @@ export class MemoryStorage implements Storage {
   #isDamaged = false;
   #state: "open" | "shut" | "closed" | "abandoned" = "open";
 
-  constructor(image: DiskImage, modules: MemoryStorageModules) {
+  constructor(image: DiskImage, modules: SimulatedStorageModules) {
     this.#image = image;
     this.#modules = modules;
   }
@@ -227,25 +225,20 @@ export class MemoryStorage implements Storage {
     return this.#isDamaged;
   }
 
-  scan(range: ScanRange, { entriesMax, bytesMax }: ScanBounds): Promise<StoragePage> {
+  scan(range: ScanRange, bounds: ScanBounds): Promise<StoragePage> {
     return this.#call({ name: "getMany", keys: [], sync: false }, async (fault) => {
       await this.#pause("getMany");
       if (fault !== undefined) throw injected(fault, "the read failed");
-      const keys = this.#keysIn(range);
+      const keys = this.#image.keysIn(range);
       const readable = keys.filter((key) => this.#image.isReadable(key));
-      const entries: { key: Uint8Array; value: Uint8Array }[] = [];
-      let bytes = 0;
-      for (const key of readable) {
-        if (entries.length >= entriesMax || bytes > bytesMax) break;
-        const value = copyBytes(this.#image.get(key) ?? new Uint8Array(0));
-        entries.push({ key, value });
-        bytes += key.length + value.length;
-      }
+      const { entries, ended } = pageOf(readable, bounds, (key) =>
+        copyBytes(this.#image.get(key) ?? new Uint8Array(0)),
+      );
       this.#modules.onRead(entries.map(({ value }) => value));
       await this.#pause("handOver");
       const damaged = readable.length < keys.length;
       this.#isDamaged ||= damaged;
-      return { entries, ended: entries.length === readable.length, damaged };
+      return { entries, ended, damaged };
     });
   }
 
@@ -253,18 +246,13 @@ export class MemoryStorage implements Storage {
     return this.#call({ name: "getMany", keys: [], sync: false }, async (fault) => {
       await this.#pause("getMany");
       if (fault !== undefined) throw injected(fault, "the read failed");
-      const keys = this.#keysIn(range);
+      const keys = this.#image.keysIn(range);
       const page = keys.slice(0, keysMax).map(copyBytes);
       await this.#pause("handOver");
       const damaged = !page.every((key) => this.#image.isReadable(key));
       this.#isDamaged ||= damaged;
       return { keys: damaged ? [] : page, ended: keys.length <= keysMax, damaged };
     });
-  }
-
-  #keysIn({ after, before, reverse }: ScanRange): readonly Uint8Array[] {
-    const keys = this.#image.keysBetween(after, before);
-    return reverse === true ? keys.toReversed() : keys;
   }
 
   batch(writes: readonly StorageWrite[], { sync }: BatchOptions): Promise<void> {

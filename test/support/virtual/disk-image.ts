@@ -1,5 +1,6 @@
-import { copyBytes, equalBytes, latin1, latin1Text } from "../../core/encoding/bytes.ts";
-import type { StorageWrite } from "../../ports/storage.ts";
+import { copyBytes, equalBytes, latin1, latin1Text } from "../../../src/core/encoding/bytes.ts";
+import type { ScanRange, StorageWrite } from "../../../src/ports/storage.ts";
+import { SortedEntries } from "../../../src/simulation/adapters/sorted-entries.ts";
 
 export interface LogEntry {
   readonly writes: readonly { readonly id: string; value: Uint8Array | undefined }[];
@@ -18,10 +19,8 @@ interface LogFile {
  * than synced ones (google/leveldb #193).
  */
 export class DiskImage {
-  /** What readers see. An id has one character for each byte, so that sorted ids are in byte order. */
-  #visible = new Map<string, Uint8Array>();
-  /** The sorted ids; undefined if they have not been sorted since a restart. */
-  #sorted: string[] | undefined;
+  /** What readers see. */
+  #visible = new SortedEntries();
   /** The data that survives any power loss. The log files hold newer writes. */
   readonly #durable = new Map<string, Uint8Array>();
   #durableBytes = 0;
@@ -58,18 +57,11 @@ export class DiskImage {
 
   /** In byte order. */
   entries(): readonly (readonly [key: Uint8Array, value: Uint8Array])[] {
-    return this.#ids.map((id) => [latin1(id), this.#visible.get(id) ?? latin1("")]);
+    return this.#visible.ids.map((id) => [latin1(id), this.#visible.get(id) ?? latin1("")]);
   }
 
-  /** The keys between two others, in byte order. */
-  keysBetween(after: Uint8Array, before: Uint8Array): readonly Uint8Array[] {
-    const ids = this.#ids;
-    const first = countBelow(ids, `${latin1Text(after)}\0`);
-    return ids.slice(first, countBelow(ids, latin1Text(before))).map((id) => latin1(id));
-  }
-
-  get #ids(): readonly string[] {
-    return (this.#sorted ??= [...this.#visible.keys()].toSorted((a, b) => (a < b ? -1 : 1)));
+  keysIn(range: ScanRange): readonly Uint8Array[] {
+    return this.#visible.keysIn(range);
   }
 
   /** Writes a batch to the current log file, where a restart finds it; readers do not see it yet. */
@@ -87,14 +79,7 @@ export class DiskImage {
   /** Makes the entry visible to readers. */
   reveal({ writes }: LogEntry): void {
     for (const { id, value } of writes) {
-      const wasThere = this.#visible.has(id);
-      if (value === undefined) {
-        if (wasThere) this.#sorted?.splice(countBelow(this.#sorted, id), 1);
-        this.#visible.delete(id);
-      } else {
-        if (!wasThere) this.#sorted?.splice(countBelow(this.#sorted, id), 0, id);
-        this.#visible.set(id, value);
-      }
+      this.#visible.set(id, value);
       this.#unreadable.delete(id);
     }
   }
@@ -168,8 +153,7 @@ export class DiskImage {
     if (this.#logFiles.some(({ entries }) => entries.length > 0)) this.#everSynced = true;
     this.#fold();
     this.#logFiles = [{ entries: [], synced: 0 }];
-    this.#visible = new Map(this.#durable);
-    this.#sorted = undefined;
+    this.#visible = new SortedEntries(this.#durable);
   }
 
   /** Moves the synced entries out of the logs, up to the first entry that is not synced. */
@@ -195,17 +179,6 @@ export class DiskImage {
       this.#durableBytes += sizeOf(id, value);
     }
   }
-}
-
-/** How many of the sorted ids are less than this one. */
-function countBelow(ids: readonly string[], id: string): number {
-  let [below, beyond] = [0, ids.length];
-  while (below < beyond) {
-    const middle = (below + beyond) >> 1;
-    if ((ids[middle] ?? "") < id) below = middle + 1;
-    else beyond = middle;
-  }
-  return below;
 }
 
 function sizeOf(id: string, value: Uint8Array | undefined): number {

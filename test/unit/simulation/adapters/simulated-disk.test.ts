@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import type { Storage, StorageWrite } from "../../../../src/ports/storage.ts";
-import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 const entry = (key: string, value: string): StorageWrite => ({
@@ -16,7 +16,7 @@ function put(storage: Storage, key: string, value: string, sync: boolean): Promi
 }
 
 /** The visible entries, as `key=value key=value` in byte order. */
-function contents(disk: MemoryDisk): string {
+function contents(disk: SimulatedDisk): string {
   return disk
     .entries()
     .map(([key, value]) => `${utf8Text(key)}=${utf8Text(value)}`)
@@ -38,7 +38,7 @@ async function isSettled(promise: Promise<unknown>): Promise<boolean> {
 
 describe("on the simulated disk, a power loss", () => {
   test("discards only unsynced writes", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     await put(storage, "a", "1", true);
     await put(storage, "a", "2", false);
@@ -50,7 +50,7 @@ describe("on the simulated disk, a power loss", () => {
   });
 
   test("keeps writes that a later fsync of the same log covered", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     await put(storage, "a", "1", false);
     await put(storage, "b", "1", true);
@@ -61,7 +61,7 @@ describe("on the simulated disk, a power loss", () => {
 
   test("keeps only a prefix of the unsynced batches", async () => {
     for (const [kept, expected] of ["a=1", "a=2", "a=2 b=1", "a=2 b=1 c=1"].entries()) {
-      const disk = new MemoryDisk();
+      const disk = new SimulatedDisk();
       const storage = await disk.open();
       await put(storage, "a", "1", true);
       await put(storage, "a", "2", false);
@@ -77,7 +77,7 @@ describe("on the simulated disk, a power loss", () => {
   });
 
   test("discards the unsynced tail of a rotated log, even if a newer log is synced", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     await put(storage, "a", "1", true);
     await put(storage, "a", "2", false);
@@ -89,7 +89,7 @@ describe("on the simulated disk, a power loss", () => {
   });
 
   test("does not let a surviving older write replace a newer synced one", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     await put(storage, "a", "1", true);
     await put(storage, "a", "2", false);
@@ -101,7 +101,7 @@ describe("on the simulated disk, a power loss", () => {
   });
 
   test("keeps unsynced writes from two log rotations ago", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     await put(storage, "a", "1", true);
     await put(storage, "a", "2", false);
@@ -114,7 +114,7 @@ describe("on the simulated disk, a power loss", () => {
   });
 
   test("before the first fsync leaves a database that does not open", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     await put(storage, "a", "1", false);
     disk.losePower();
@@ -123,7 +123,7 @@ describe("on the simulated disk, a power loss", () => {
   });
 
   test("keeps unsynced writes if the database has since been closed and reopened", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const first = await disk.open();
     await put(first, "a", "1", false);
     await first.close();
@@ -135,7 +135,7 @@ describe("on the simulated disk, a power loss", () => {
 
   test("during an fsync may keep or discard the batch, and the call never settles", async () => {
     for (const kept of [0, 1]) {
-      const disk = new MemoryDisk();
+      const disk = new SimulatedDisk();
       const storage = await disk.open();
       await put(storage, "a", "1", true);
       disk.pause = (work) => (work === "sync" ? new Promise(() => {}) : Promise.resolve());
@@ -153,7 +153,7 @@ describe("on the simulated disk, a power loss", () => {
 
 describe("on the simulated disk, a process crash", () => {
   test("loses no completed write, even an unsynced one", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     await put(storage, "a", "1", false);
     disk.kill();
@@ -162,7 +162,7 @@ describe("on the simulated disk, a process crash", () => {
   });
 
   test("leaves pending and later calls unsettled and without effect", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     let resume: () => void = () => {};
     const gate = new Promise<void>((resolve) => {
       resume = resolve;
@@ -182,7 +182,7 @@ describe("on the simulated disk, a process crash", () => {
 
 describe("injected disk failures", () => {
   test("a failed batch is not stored", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     disk.fail("batch");
     await expect(put(storage, "a", "1", true)).rejects.toThrow("injected");
@@ -193,7 +193,7 @@ describe("injected disk failures", () => {
   });
 
   test("a batch that reports a failure but reaches the disk becomes visible after a restart", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     disk.fail("batch", { applied: true });
     await expect(put(storage, "a", "1", true)).rejects.toThrow("injected");
@@ -204,7 +204,7 @@ describe("injected disk failures", () => {
   });
 
   test("a read failure injected with times=2 fails the next two reads, and no write", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     disk.fail("getMany", { times: 2 });
     await put(storage, "a", "1", true);
@@ -216,7 +216,7 @@ describe("injected disk failures", () => {
 
 describe("the simulated disk's test hooks", () => {
   test("calls are counted, including failed ones", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     disk.fail("batch");
     await expect(put(storage, "a", "1", true)).rejects.toThrow("injected");
@@ -227,7 +227,7 @@ describe("the simulated disk's test hooks", () => {
   });
 
   test("entries are in byte order", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     const keys = [[0x80], [0x7f], [0xff, 0], [0xff], [], [0, 1], [0]];
     const writes = keys.map((key) => ({ key: Uint8Array.from(key), value: utf8("") }));
@@ -244,7 +244,7 @@ describe("the simulated disk's test hooks", () => {
   });
 
   test("an fsync covers its batch even if the log is rotated during it", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     let release: () => void = () => {};
     disk.pause = (work) =>
@@ -259,7 +259,7 @@ describe("the simulated disk's test hooks", () => {
   });
 
   test("rot() corrupts a value in place, and a write in flight still replaces it", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     await storage.batch([{ key: utf8("a"), value: utf8("1") }], { sync: true });
     let release: () => void = () => {};
@@ -277,7 +277,7 @@ describe("the simulated disk's test hooks", () => {
   });
 
   test("overwrite() changes a value immediately and durably", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     await put(storage, "a", "1", true);
     disk.overwrite(utf8("a"), utf8("x"));
@@ -288,7 +288,7 @@ describe("the simulated disk's test hooks", () => {
   });
 
   test("the pause hook blocks batches, which then complete in order", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const gates: (() => void)[] = [];
     disk.pause = () => new Promise((resolve) => void gates.push(resolve));
     const storage = await disk.open();
@@ -312,7 +312,7 @@ describe("a full simulated disk", () => {
     (await storage.getMany(keys.map(utf8))).map((found) => found?.byteLength);
 
   test("rejects a batch that does not fit with no-space, and keeps serving reads", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     disk.capacityBytes = 250;
     const storage = await disk.open();
     await storage.batch([{ key: utf8("a"), value }], { sync: true });
@@ -332,7 +332,7 @@ describe("a full simulated disk", () => {
   // it.
   test("acknowledges and serves writes after a failed batch, but loses them on reopening", async () => {
     for (const end of ["reopen", "kill", "losePower"] as const) {
-      const disk = new MemoryDisk();
+      const disk = new SimulatedDisk();
       let storage = await disk.open();
       await storage.batch([{ key: utf8("a"), value }], { sync: true });
       disk.capacityBytes = 150;
@@ -354,7 +354,7 @@ describe("a full simulated disk", () => {
   });
 
   test("fails open() and reopen() until there is space, and stays readable after the failed reopen()", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     await storage.batch([{ key: utf8("a"), value }], { sync: true });
     // Exactly the size of the stored entry, so no byte is free.
@@ -369,7 +369,7 @@ describe("a full simulated disk", () => {
   });
 
   test("loses, on reopening, the writes that followed an injected no-space error", async () => {
-    const disk = new MemoryDisk();
+    const disk = new SimulatedDisk();
     const storage = await disk.open();
     disk.fail("batch", { kind: "no-space" });
     await expect(storage.batch([{ key: utf8("a"), value }], { sync: true })).rejects.toMatchObject({
