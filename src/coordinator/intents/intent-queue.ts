@@ -18,7 +18,7 @@ export interface Waiter {
   readonly isOptimistic?: boolean;
   /** Set while it sleeps. */
   wake?: (() => void) | undefined;
-  /** Set once it has left, but is expected back. Until this timer fires, its place still holds back shared locks. */
+  /** Set once it has left, but is expected back. Until this timer fires, it keeps its place (`obstacleOf`). */
   barrier?: Timer | undefined;
 }
 
@@ -103,14 +103,20 @@ function goesBefore(a: Waiter, b: Waiter): boolean {
   return a.wounds || (!b.wounds && a.beganAtMs < b.beganAtMs);
 }
 
-type Obstacle = Claim | "barrier";
+type Obstacle = Claim | "barrier" | "exclusive-barrier";
 
-function obstacleOf({ barrier, claim }: Waiter): Obstacle {
-  return barrier === undefined ? claim : "barrier";
+/**
+ * A waiter that is away holds back shared locks. An exclusive one also holds back its like, or the oldest could lose
+ * turn after turn and time out. An optimistic one is likely to be rejected, so the key does not stay idle for it.
+ */
+function obstacleOf({ barrier, claim, isOptimistic }: Waiter): Obstacle {
+  if (barrier === undefined) return claim;
+  return claim === "exclusive" && isOptimistic !== true ? "exclusive-barrier" : "barrier";
 }
 
 function holdsBack(ahead: Obstacle, claim: Claim): boolean {
   if (claim === "shared") return ahead !== "shared";
+  if (ahead === "exclusive-barrier") return claim === "exclusive";
   if (claim === "write" || ahead === "barrier") return false;
   return claim !== "ticket" || (ahead !== "ticket" && ahead !== "write");
 }

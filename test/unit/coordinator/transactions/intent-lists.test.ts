@@ -102,6 +102,14 @@ describe("a free key goes to", () => {
     expect(wokenOf(shared, shared, exclusive, shared)).toEqual([0, 1]);
   });
 
+  test("no younger lock while an older writer is between two waits, unless that checks an ETag", () => {
+    const away = { ...exclusive, wake: undefined, barrier: { cancel: () => undefined } };
+    expect(wokenOf(away, exclusive, shared)).toEqual([]);
+    expect(wokenOf(away, { claim: "write" })).toEqual([1]);
+    expect(wokenOf({ ...away, isOptimistic: true }, exclusive)).toEqual([1]);
+    expect(wokenOf({ ...away, claim: "ticket" }, exclusive)).toEqual([1]);
+  });
+
   test("the oldest wide attempt that wounds, which no other may wound", () => {
     const [older, younger] = [`${wideName(35, "z")}/`, `${wideName(36, "a")}/`];
     const wide = [younger, older].map((name) => ({ claim: exclusive.claim, name, wounds: true }));
