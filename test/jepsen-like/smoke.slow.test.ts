@@ -63,7 +63,7 @@ describe("builds with a deliberate bug (mutants)", () => {
 describe("the fault test command", () => {
   test.each([
     // [arguments, part of the error message]. The first message lists the valid workloads.
-    [["--workload", "nothing"], "register, churn"],
+    [["--workload", "nothing"], "must be one of register, "],
     [["--faults", "partition,rain"], "'rain' is not one of"],
     [["--r", "4"], "--r 4 is more than --n 3"],
     [["--n", "5"], "--n 5 is more than --nodes 3"],
