@@ -4,6 +4,7 @@ import type { ClusterSecret } from "../core/access/cluster-secret.ts";
 import type { Address } from "../core/address.ts";
 import { sharedAddresses, type Config } from "../core/config/config.ts";
 import { KvError } from "../core/errors.ts";
+import { Backlog } from "../core/limits/backlog.ts";
 import { firstClusterConfig } from "../core/layout/cluster-config.ts";
 import { payloadBytesMax } from "../core/messages/request.ts";
 import { MERGED_SIBLINGS_BYTES_MAX } from "../core/version/siblings/successor.ts";
@@ -91,6 +92,7 @@ interface ProcessResources extends Pick<Config, "proxiedCertificates"> {
   readonly telemetry: SystemTelemetry & { readonly tracer: OtelTracer | undefined };
   /** The contents of the watched files (such as certificates and users) that are in use. Workers get them too. */
   readonly appliedFiles: AppliedFiles;
+  readonly backlog: Backlog;
   readonly traffic: TrafficLog;
   readonly diagnostics: Diagnostics;
   /** undefined if the node does not use TLS. */
@@ -384,6 +386,7 @@ async function openResources(
   });
   return {
     appliedFiles,
+    backlog: new Backlog(),
     diagnostics,
     secret,
     telemetry,
@@ -454,6 +457,7 @@ async function openApi(
   return HttpApi.open(
     { ...config, address: config.listen, clientConnectionsMax },
     {
+      backlog: resources.backlog,
       certificates,
       dev,
       diagnostics,
@@ -512,6 +516,7 @@ async function openCoordinator(
   // This clock also counts the time for which the machine was suspended, so deadlines expire after a resume.
   const clock = suspendAwareClock(systemClock);
   const node = await CoordinatorNode.open(config, {
+    backlog: resources.backlog,
     clock,
     rng,
     telemetry,
@@ -539,6 +544,7 @@ async function openMember(
   const owner = `${clusterId}/${nodeId}\n`;
   const openOn = async (storage: CheckedStorage): Promise<Node> => {
     const node = await Node.open(options, {
+      backlog: resources.backlog,
       clock: systemClock,
       rng,
       storage,
@@ -611,7 +617,7 @@ async function readyForClients(node: ServedNode, stopping?: AbortSignal): Promis
 function transportOf(
   config: Config,
   { clock, rng }: { readonly clock: Clock; readonly rng: Rng },
-  { secret, telemetry, certificates, gate }: ProcessResources,
+  { backlog, secret, telemetry, certificates, gate }: ProcessResources,
 ): Transport {
   const transport = new PeerTransport(
     {
@@ -620,7 +626,7 @@ function transportOf(
       address: config.role === "member" ? config.peerListen : undefined,
       payloadBytesMax: payloadBytesMax(MERGED_SIBLINGS_BYTES_MAX),
     },
-    { clock, rng, telemetry, certificates, gate },
+    { backlog, clock, rng, telemetry, certificates, gate },
   );
   telemetry.onScrape(() => transport.showState());
   return transport;

@@ -1,4 +1,5 @@
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
+import type { Backlog } from "../core/limits/backlog.ts";
 import type { Clock } from "./clock.ts";
 import type { Telemetry } from "./telemetry.ts";
 
@@ -8,6 +9,11 @@ import type { Telemetry } from "./telemetry.ts";
 export interface BaseModules {
   readonly clock: Clock;
   readonly telemetry: Telemetry;
+}
+
+export interface BacklogModules {
+  /** Undefined if the node has no admission control. */
+  readonly backlog?: Backlog | undefined;
 }
 
 /** For a part that depends on the buckets, members or layout. */

@@ -89,14 +89,14 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   peerInFlightMax: "maximum requests in flight to one peer; more fail immediately",
   peerConnectTimeoutMs: "timeout for connecting to a peer, including the handshake",
   peerSilenceMs:
-    "close the connection to a peer that has requests pending, other than long polls, and sends nothing for this long; three times as long while this node lacks CPU time",
+    "close the connection to a peer that has requests pending, other than long polls, and sends nothing for this long; three times as long while this node is overloaded or lacks CPU time",
   heartbeatEveryMs: "interval between heartbeats to a peer, with jitter",
   restAfterMs:
     "time without requests or changes after which a member enters idle mode and sends fewer heartbeats",
   peerSuspectAfterMinMs:
     "minimum time without a response before the failure detector marks a peer as suspect; suspect peers are queried last",
   peerSuspectAfterMaxMs:
-    "maximum time without a response before the failure detector marks a peer as suspect, however slow it was before",
+    "maximum time without a response before the failure detector marks a peer as suspect, however slow it was before; 2.5 times as long in overload",
   peerSuspectInFlightMax:
     "maximum requests in flight to an unresponsive peer, excluding heartbeats; more fail immediately",
   clockOffsetMaxMs:

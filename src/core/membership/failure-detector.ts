@@ -37,6 +37,8 @@ export const LATE_MS = 5_000;
 
 /** A node that stalls this often is short of CPU time, and so probably are its peers. */
 const STARVED = { stallsMin: 3, gapMsMax: 2_000 };
+/** The peers of a node with a backlog share its load, and their garbage collections can then last a second. */
+const BACKLOG_TIMEOUT_FACTOR = 2.5;
 
 interface Request {
   readonly sentAt: number;
@@ -53,12 +55,12 @@ interface Request {
  *
  * - `silent`: no response at all has arrived for `overdueAfterMs`, which adapts to the recent response times. The next
  *   response ends it.
- * - `late`: responses arrive, but one request took longer than `peerSuspectAfterMaxMs`, or was abandoned when
+ * - `late`: responses arrive, but one request took longer than {@link suspectAfterMsMax}, or was abandoned when
  *   already overdue. This lasts for {@link LATE_MS}.
  *
  * Times are the caller's monotonic milliseconds. Suspecting a healthy peer only costs time. But failing to suspect one
  * is unsafe: a repair that is stuck in a stalled connection could bring back a deleted value once its tombstone is
- * gone. `TombstoneGc` stops while any peer is suspected, and relies on that happening within `peerSuspectAfterMaxMs`.
+ * gone. `TombstoneGc` stops while any peer is suspected, and relies on that happening within `suspectAfterMsMax`.
  */
 export class FailureDetector {
   readonly #options: FailureDetectorOptions;
@@ -76,9 +78,16 @@ export class FailureDetector {
   #stallEndedAt = Number.NEGATIVE_INFINITY;
   /** This node's latest series of stalls. */
   #ownStalls = { count: 0, lastAt: Number.NEGATIVE_INFINITY };
+  #suspectAfterMsMax: number;
 
   constructor(options: FailureDetectorOptions) {
     this.#options = options;
+    this.#suspectAfterMsMax = options.peerSuspectAfterMaxMs;
+  }
+
+  /** The longest timeout that the latest evaluation could apply. */
+  get suspectAfterMsMax(): number {
+    return this.#suspectAfterMsMax;
   }
 
   get inFlight(): number {
@@ -150,7 +159,7 @@ export class FailureDetector {
     if (this.#silent || request.sentAt < this.#stallEndedAt) return;
     // A request that may queue is not sampled, so the adaptive limit says nothing about it.
     const overdueAfterMs =
-      request.waitsFor === undefined ? this.overdueAfterMs() : this.#options.peerSuspectAfterMaxMs;
+      request.waitsFor === undefined ? this.overdueAfterMs() : this.#suspectAfterMsMax;
     if (this.#attributableMs(request, now) > overdueAfterMs) this.#lateUntil = now + LATE_MS;
   }
 
@@ -173,7 +182,9 @@ export class FailureDetector {
   }
 
   /** Must be called frequently, because only this method marks a peer as `silent`. */
-  evaluate(now: number): void {
+  evaluate(now: number, hasBacklog = false): void {
+    const factor = hasBacklog ? BACKLOG_TIMEOUT_FACTOR : 1;
+    this.#suspectAfterMsMax = this.#options.peerSuspectAfterMaxMs * factor;
     if (now - this.#ownStalls.lastAt > STARVED.gapMsMax) this.#ownStalls.count = 0;
     // Resetting an ended `late` lets `isUnsuspected` answer without a clock.
     if (now >= this.#lateUntil) this.#lateUntil = Number.NEGATIVE_INFINITY;
@@ -196,6 +207,7 @@ export class FailureDetector {
   /** How long a response may take before it is overdue. */
   overdueAfterMs(): number {
     const { peerSuspectAfterMinMs, peerSuspectAfterMaxMs } = this.#options;
+    if (this.#suspectAfterMsMax > peerSuspectAfterMaxMs) return this.#suspectAfterMsMax;
     // A starved node has no current samples either, because it discards those that span a stall.
     const isStarved = this.#ownStalls.count >= STARVED.stallsMin;
     if (this.#times.count < SAMPLES_MIN || isStarved) return peerSuspectAfterMaxMs;
@@ -207,7 +219,7 @@ export class FailureDetector {
 
   #isLate(request: Request, now: number): boolean {
     if (request.sentAt < this.#stallEndedAt) return false;
-    return this.#attributableMs(request, now) > this.#options.peerSuspectAfterMaxMs;
+    return this.#attributableMs(request, now) > this.#suspectAfterMsMax;
   }
 
   /** The part of the request's wait that is attributable to the peer. */

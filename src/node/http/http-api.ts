@@ -43,6 +43,7 @@ import { SendTimes, type SharedArrival } from "./request/send-times.ts";
 import { ClientListener, type Workers } from "./client-listener.ts";
 import { openRelayServer, RelayClient, type RelayAddress } from "./relay.ts";
 import { arrivalOf, RELAYED_CLIENTS } from "./request/relayed-client.ts";
+import type { BacklogModules } from "../../ports/base-modules.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { ANYBODY } from "../../core/access/users.ts";
 
@@ -73,7 +74,8 @@ export interface HttpApiOptions
   readonly requestTimeoutMaxMs: number;
 }
 
-interface HttpApiModules extends Omit<RouteModules, "dates" | "requestTimeoutMaxMs" | "shedder"> {
+interface HttpApiModules
+  extends BacklogModules, Omit<RouteModules, "dates" | "requestTimeoutMaxMs" | "shedder"> {
   /** The clock of `operations`. */
   readonly clock: Clock;
   /** Undefined if the node has no console. */

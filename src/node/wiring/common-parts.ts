@@ -6,7 +6,7 @@ import { ClusterSecret } from "../../core/access/cluster-secret.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Voter } from "../../core/layout/voters.ts";
-import type { BaseModules } from "../../ports/base-modules.ts";
+import type { BacklogModules, BaseModules } from "../../ports/base-modules.ts";
 import { NEVER, type Buggify } from "../../ports/buggify.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
@@ -28,7 +28,7 @@ import type { MirrorLink } from "../../ports/mirrors.ts";
 // The wiring that members (node.ts) and coordinator-only nodes (coordinator-node.ts) have in common.
 
 /** What the process gives to either kind of node. */
-export interface CommonModules extends BaseModules {
+export interface CommonModules extends BaseModules, BacklogModules {
   /** Triggers rare code paths in simulations. Defaults to {@link NEVER}. */
   readonly buggify?: Buggify;
   /** Without it, every request to another cluster, for a mirrored bucket, fails. */
@@ -43,7 +43,7 @@ export interface CommonModules extends BaseModules {
 }
 
 /** What exists before any part of the node does. */
-export interface Environment {
+export interface Environment extends BacklogModules {
   readonly self: NodeId;
   readonly buggify: Buggify;
   readonly mirrorLink: MirrorLink | undefined;
@@ -64,6 +64,7 @@ export function createEnvironment(self: NodeId, modules: CommonModules): Environ
   const clusterConfig = current.get;
   return {
     self,
+    backlog: modules.backlog,
     buggify,
     clock,
     mirrorLink,
@@ -110,10 +111,11 @@ interface ClusterRole {
 
 export function createClusterParts(
   options: MembershipOptions,
-  { self, clock, current, clusterConfig, telemetry, transport }: Environment,
+  { self, backlog, clock, current, clusterConfig, telemetry, transport }: Environment,
   { coordinators, includesSelf, store, voter }: ClusterRole,
 ): ClusterParts {
   const membership = new Membership(options, {
+    backlog,
     clock,
     coordinators,
     clusterConfig,

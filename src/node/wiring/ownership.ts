@@ -85,6 +85,7 @@ export class Ownership {
       // No rebalance is in progress, and all other members know that.
       isSteady: () => membership.propagation.isSteady,
       isInSync: (peer) => membership.isInSync(peer),
+      suspectAfterMsMax: () => membership.suspectAfterMsMax,
       // Changes with each layout and each resync, so that GC does not count a scrub pass from before the change.
       generation: () => `${clusterConfig().layout.epoch.number}.${resync.generation}`,
       isFullyInSync: () => resync.isFullyInSync && !configManager.isBehind,

@@ -6,6 +6,7 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { describe, expect, test, vi } from "vitest";
+import { Backlog } from "../../../src/core/limits/backlog.ts";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { parseNodeId } from "../../../src/core/ids.ts";
 import { NOT_IN_FLIGHT } from "../../../src/core/limits/in-flight.ts";
@@ -291,6 +292,23 @@ describe("peer connections", () => {
     const warnings = dialler.telemetry.lines.filter(({ level }) => level === "warn");
     expect(warnings.map(({ fields }) => fields["reason"])).toContain(
       "no response for 150 ms with requests in flight",
+    );
+  });
+
+  test("a node with a backlog waits three times peerSilenceMs", async () => {
+    const { members, member1 } = await twoMembers();
+    const backlog = new Backlog();
+    backlog.note("overloaded", Infinity);
+    await using silent = await openFakePeer({ serve: (socket) => socket.resume() });
+    await using dialler = await openPeer(member1, withMemberAddress(members, N2, silent.address), {
+      backlog,
+      peerSilenceMs: 150,
+    });
+    await untilConnected(dialler.transport, N2);
+    sendRequest(dialler.transport, N2, "request");
+    await until("it is closed", () => dialler.telemetry.count("peerConnections", N2, "lost") > 0);
+    expect(dialler.telemetry.lines.map(({ fields }) => fields["reason"])).toContain(
+      "no response for 450 ms with requests in flight",
     );
   });
 

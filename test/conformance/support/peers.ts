@@ -2,6 +2,7 @@ import { ClusterSecret, type Secret } from "../../../src/core/access/cluster-sec
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import type { NodeInfo } from "../../../src/core/releases/features.ts";
 import { parseClusterId, parseNodeId, type ClusterId, type NodeId } from "../../../src/core/ids.ts";
+import type { Backlog } from "../../../src/core/limits/backlog.ts";
 import type { Finalisation } from "../../../src/core/layout/cluster-config.ts";
 import { FIRST_EPOCH_NUMBER, Layout } from "../../../src/core/layout/layout.ts";
 import type { Member } from "../../../src/core/layout/member.ts";
@@ -49,6 +50,7 @@ export async function membersOnLoopback(ids: readonly NodeId[]): Promise<readonl
 }
 
 type Options = Partial<Omit<PeerTransportOptions, "identity">> & {
+  readonly backlog?: Backlog;
   readonly clusterId?: ClusterId;
   readonly secret?: Secret;
   /** Previous secrets that the peer also accepts. */
@@ -77,6 +79,7 @@ export async function openPeer(
   opts: Options & { readonly handler?: RequestHandler } = {},
 ): Promise<OpenPeer> {
   const {
+    backlog,
     handler = () => {},
     clusterId = CLUSTER,
     secret,
@@ -110,6 +113,7 @@ export async function openPeer(
       ...options,
     },
     {
+      backlog,
       clock: tickClock,
       rng: systemRng(),
       telemetry,

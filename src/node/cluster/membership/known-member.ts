@@ -144,8 +144,8 @@ export class KnownMember {
   }
 
   /** Must be called often, like {@link FailureDetector.evaluate}. */
-  evaluate(now: number): PeerStatus {
-    this.detector.evaluate(now);
+  evaluate(now: number, hasBacklog: boolean): PeerStatus {
+    this.detector.evaluate(now, hasBacklog);
     const status = this.detector.status(now);
     if (status === "prompt") this.suspectSince = undefined;
     else this.suspectSince ??= now;

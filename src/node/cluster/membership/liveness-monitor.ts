@@ -8,6 +8,7 @@ import {
 } from "../../../core/membership/liveness.ts";
 import { LATE_PEER, SILENT_PEER } from "../../../core/membership/failure-detector.ts";
 import type { HeartbeatResponse } from "../../../core/messages/heartbeat.ts";
+import type { BacklogModules } from "../../../ports/base-modules.ts";
 import type { Timer } from "../../../ports/clock.ts";
 import type { MemberState } from "../../../ports/node-view.ts";
 import type { PeerTableModules } from "./known-member.ts";
@@ -23,7 +24,7 @@ export interface MonitoredModules extends PeerTableModules {
   readonly monitor: LivenessMonitor;
 }
 
-interface LivenessMonitorModules extends PeerTableModules {
+interface LivenessMonitorModules extends PeerTableModules, BacklogModules {
   /** While the cluster is idle, peers are checked less often. */
   readonly isIdle: () => boolean;
   /** Called after each periodic check, with how long this node's own process was stalled before it. */
@@ -142,14 +143,14 @@ export class LivenessMonitor {
 
   /** @param pausedMs how long this process was stalled. Responses may be unread, so it counts against no peer. */
   #check(pausedMs: number): void {
-    const { clock, members, onChecked, telemetry } = this.#modules;
+    const { backlog, clock, members, onChecked, telemetry } = this.#modules;
     const now = clock.now();
     for (const [peer, member] of members) {
       const { roundTripMs, detector } = member;
       if (pausedMs > 0) member.recordOwnStall(pausedMs, now);
       // Only `evaluate` marks an overdue peer as silent, so comparing with the status before it finds new suspicions.
       const before = detector.status(now);
-      const status = member.evaluate(now);
+      const status = member.evaluate(now, backlog?.lastsAt(now) === true);
       if (status === "silent" && before !== status) {
         telemetry.metrics.suspicions.with(peer).add();
         telemetry.log.info({ peer, patienceMs: detector.overdueAfterMs() }, "peer is suspect");

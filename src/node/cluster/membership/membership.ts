@@ -5,7 +5,7 @@ import type { Liveness } from "../../../core/membership/liveness.ts";
 import { isSameStatus, type HeartbeatResponse } from "../../../core/messages/heartbeat.ts";
 import { VERSION } from "../../../core/releases/build.ts";
 import type { NodeInfo } from "../../../core/releases/features.ts";
-import type { ClusterModules } from "../../../ports/base-modules.ts";
+import type { BacklogModules, ClusterModules } from "../../../ports/base-modules.ts";
 import type { MemberView } from "../../../ports/node-view.ts";
 import type { Purpose } from "../../../ports/replicas.ts";
 import type { Transport } from "../../../ports/transport.ts";
@@ -28,7 +28,7 @@ export interface MembershipOptions extends LivenessMonitorOptions, PeerConnectio
   readonly ownMember?: NodeId | undefined;
 }
 
-interface MembershipModules extends ClusterModules {
+interface MembershipModules extends ClusterModules, BacklogModules {
   /** The identity with which this node votes on the cluster configuration. */
   readonly voter: () => Voter;
   readonly transport: Transport;
@@ -71,6 +71,7 @@ export class Membership {
     const transport = new WatchedTransport(options, shared, modules.transport);
     const monitor = new LivenessMonitor(options, {
       ...shared,
+      backlog: modules.backlog,
       isIdle: () => this.isIdle,
       onChecked: (pausedMs) => this.#checkSelf(pausedMs),
       transport,
@@ -163,6 +164,11 @@ export class Membership {
   /** At least half of the other members report that this node has been removed. */
   get isRemoved(): boolean {
     return this.isolationGuard.isRemoved;
+  }
+
+  /** The longest time for which a request can currently be pending before its peer is suspected. */
+  get suspectAfterMsMax(): number {
+    return Math.max(0, ...[...this.#members.values()].map((one) => one.detector.suspectAfterMsMax));
   }
 
   /** Compares the peer's {@link Liveness} with a level. Each level includes those before it. */

@@ -1,14 +1,14 @@
 import { KvError } from "../../../core/errors.ts";
 import { inDoubt } from "../../../core/in-doubt.ts";
 import type { Tenant } from "../../../core/limits/tenant-shares.ts";
-import type { BaseModules } from "../../../ports/base-modules.ts";
+import type { BacklogModules, BaseModules } from "../../../ports/base-modules.ts";
 import type { Instant, Timer } from "../../../ports/clock.ts";
 import type { RawConnection } from "../../io/raw-connections.ts";
 import type { FinishedRequest, LimitOptions } from "./adaptive-limit.ts";
 import { KeyContention, type KeySlots } from "./key-contention.ts";
 import { Lane, type Claim } from "./lane.ts";
 import { NewConnections, type SheddingOptions } from "./new-connections.ts";
-import { OverloadDetector, type Accepts } from "./overload-detector.ts";
+import { OverloadDetector, STANDING_MS, type Accepts } from "./overload-detector.ts";
 
 /** Each kind has a lane, because their latencies differ, and a crowd of one kind must not hold up the others. */
 const LANES = {
@@ -31,6 +31,8 @@ const UPDATE_MS = 100;
 const REFUSALS_PER_TURN = 64;
 /** What a turn may spend on refusals, and again on new connections. A started request needs a dozen turns to finish. */
 const TURN_SHARE_MS = 5;
+/** A queue also stands behind a frozen peer, but the process then has time to spare. */
+const BACKLOG_UTILISATION = 0.9;
 const NO_SLOTS: KeySlots = [];
 
 // Shared, because a stack trace costs more than the rest of a refusal.
@@ -57,7 +59,7 @@ export interface Work<T> {
   readonly onRefused: () => void;
 }
 
-interface LoadShedderModules extends BaseModules {
+interface LoadShedderModules extends BaseModules, BacklogModules {
   /** The share of the time since the previous call in which the event loop was busy. */
   readonly utilisation: () => number;
   /** How many client connections are open. */
@@ -279,13 +281,16 @@ export class LoadShedder {
   }
 
   #update(): void {
-    const { clock, telemetry } = this.#modules;
+    const { backlog, clock, telemetry } = this.#modules;
     const { requestTimeoutMaxMs } = this.#options;
     const now = clock.now();
     const lanes = [...this.#lanes.values(), ...this.#hotLanes.values()];
-    const isOverloaded = this.#detectOverload(lanes, now);
+    const delayMs = Math.max(...[this.#connections, ...lanes].map((one) => one.delayMs(now)));
+    const isOverloaded = this.#detectOverload(delayMs, now);
     const elapsedMs = Math.max(UPDATE_MS, now - this.#updatedAt);
     const utilisation = this.#modules.utilisation();
+    if (isOverloaded || (delayMs >= STANDING_MS && utilisation >= BACKLOG_UTILISATION))
+      backlog?.note(isOverloaded ? "overloaded" : "saturated", now);
     for (const lane of lanes) {
       const overdueMs = this.#detector.waitMs + 2 * lane.limit.targetMs;
       lane.evictQueuedBefore(now - (isOverloaded ? overdueMs : requestTimeoutMaxMs));
@@ -300,10 +305,9 @@ export class LoadShedder {
     this.#wasUsed = this.#detector.present > 0;
   }
 
-  #detectOverload(lanes: readonly Lane[], now: Instant): boolean {
+  #detectOverload(delayMs: number, now: Instant): boolean {
     const { log } = this.#modules.telemetry;
     const wasOverloaded = this.#detector.isOverloaded;
-    const delayMs = Math.max(...[this.#connections, ...lanes].map((one) => one.delayMs(now)));
     const connections = this.#modules.connections() + this.#connections.queued;
     const isAfterPause = this.#modules.isAfterPause?.(now) === true;
     const accepts = this.#modules.accepts?.() ?? { all: 0, backlogged: 0 };

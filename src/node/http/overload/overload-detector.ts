@@ -6,7 +6,7 @@ const SAMPLES_MIN = 5;
 /** The node falls behind in a sample if its excess of requests is above this share of those that it has finished. */
 const EXCESS_SHARE = 0.1;
 /** A queue with a shorter delay is no backlog. */
-const STANDING_MS = 50;
+export const STANDING_MS = 50;
 /** The delay at which a growing backlog is overload. */
 const OVERLOAD_DELAY_MS = 1_000;
 /** The same if the requests may be one burst: no caller comes back for more, or all have connected at once. */

@@ -11,6 +11,7 @@ import type { NodeInfo } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import { InFlight } from "../../../core/limits/in-flight.ts";
 import { tlsFailureOf } from "../../../core/tls-failure.ts";
+import type { BacklogModules } from "../../../ports/base-modules.ts";
 import type { Clock, Instant, Timer } from "../../../ports/clock.ts";
 import type { Rng } from "../../../ports/rng.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
@@ -36,7 +37,7 @@ const FALLBACK_AFTER_MS = 200;
 const LOGGED_REASONS_MAX = 16;
 /** The sweep for silence and deadlines runs this often within `peerSilenceMs`. */
 const SWEEPS_PER_SILENCE = 4;
-/** A node whose sweep is late is short of CPU time, and so probably is its peer. A disconnect would fail their work. */
+/** A late sweep or a backlog shows a lack of CPU time, probably on the peer too. A disconnect would fail their work. */
 const STARVED = { lateShare: 0.5, forMs: 5_000, silenceFactor: 3 };
 
 export interface ReachablePeer {
@@ -60,7 +61,7 @@ export interface DnsModules {
   readonly resolve?: LookupModules["resolve"] | undefined;
 }
 
-interface PeerLinkModules extends DialModules, DnsModules {
+interface PeerLinkModules extends DialModules, DnsModules, BacklogModules {
   readonly clock: Clock;
   readonly rng: Rng;
   readonly telemetry: Telemetry;
@@ -406,7 +407,8 @@ export class PeerLink {
     const lateMs = now - this.#sweepArmedAt - everyMs;
     if (lateMs > STARVED.lateShare * everyMs) this.#starvedUntil = now + STARVED.forMs;
     if (lateMs > everyMs) return;
-    const silenceMs = peerSilenceMs * (now < this.#starvedUntil ? STARVED.silenceFactor : 1);
+    const isStarved = now < this.#starvedUntil || this.#modules.backlog?.lastsAt(now) === true;
+    const silenceMs = peerSilenceMs * (isStarved ? STARVED.silenceFactor : 1);
     if (this.#silentSince !== undefined && now - this.#silentSince > silenceMs) {
       this.#connection?.destroy(`no response for ${silenceMs} ms with requests in flight`);
       return;

@@ -7,7 +7,7 @@ import type { NodeInfo } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { Member } from "../../../core/layout/member.ts";
 import { partsOfRefusal } from "../../../core/membership/peer-rejection.ts";
-import type { BaseModules } from "../../../ports/base-modules.ts";
+import type { BacklogModules, BaseModules } from "../../../ports/base-modules.ts";
 import type { Rng } from "../../../ports/rng.ts";
 import type {
   OutgoingRequest,
@@ -42,7 +42,7 @@ export interface PeerTransportOptions extends Omit<
   readonly peers: readonly Member[];
 }
 
-interface PeerTransportModules extends BaseModules, DnsModules {
+interface PeerTransportModules extends BaseModules, BacklogModules, DnsModules {
   readonly rng: Rng;
   /** Compares the client authentication of this node with that of the members, which the handshakes report. */
   readonly gate?:

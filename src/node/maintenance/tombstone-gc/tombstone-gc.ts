@@ -37,7 +37,6 @@ export interface TombstoneGcOptions {
   /** The rate of the scrub. 0 disables it, and so tombstone GC too. */
   readonly antiEntropyKeysPerSecond: number;
   readonly requestTimeoutMaxMs: number;
-  readonly peerSuspectAfterMaxMs: number;
   readonly heartbeatEveryMs: number;
 }
 
@@ -50,6 +49,8 @@ interface TombstoneGcModules extends BaseModules {
   readonly isSteady: () => boolean;
   /** Whether the peer responds promptly and has every write that it acknowledged. */
   readonly isInSync: (peer: NodeId) => boolean;
+  /** The timeout on which `isInSync` currently rests. It is longer while this node has a backlog. */
+  readonly suspectAfterMsMax: () => number;
   /**
    * Changes when this node is found to be missing data, and when partitions move to other replicas. Scrub passes of an
    * earlier generation compared other data or other replicas, so they no longer count.
@@ -149,8 +150,8 @@ export class TombstoneGc extends Worker {
   #firstFenceOfRun: HlcTimestamp | undefined;
   #generation: string;
   #passGeneration: string | undefined;
-  /** The next local watermark, and for how much longer copies of older versions may be in flight. */
-  #nextWatermark: { readonly compared: HlcTimestamp; leftMs: number } | undefined;
+  /** The next local watermark, and whether it has waited out the copies of older versions that may be in flight. */
+  #nextWatermark: { readonly compared: HlcTimestamp; waitedMs: number; isDue: boolean } | undefined;
   #tickWork: Promise<void> | undefined;
   /** The last fence that `adoptFence` has stored. `watermark.fence` rises before it is on disk, so it cannot tell. */
   #adoptedFence = NO_TIMESTAMP;
@@ -379,8 +380,13 @@ export class TombstoneGc extends Worker {
   }
 
   #tick(): Promise<void> {
-    // Counted in ticks, not by the clock: a process that was paused has yet to handle the messages of that time.
-    if (this.#nextWatermark !== undefined) this.#nextWatermark.leftMs -= tickMsOf(this.#options);
+    const next = this.#nextWatermark;
+    if (next !== undefined) {
+      // Counted in ticks, not by the clock: a process that was paused has yet to handle the messages of that time.
+      next.waitedMs += tickMsOf(this.#options);
+      // No await may lie between this and the check of `blocker`, so that both see the same timeout.
+      next.isDue = next.waitedMs >= inFlightMsMax(this.#options, this.#modules.suspectAfterMsMax());
+    }
     this.#tickWork = this.#advance();
     return this.#tickWork;
   }
@@ -443,8 +449,8 @@ export class TombstoneGc extends Worker {
     const { commits, watermark, generation, put } = this.#modules;
     const lowest = this.#lowest("compared");
     if (!this.#stillHasCompared(lowest) || lowest <= watermark.local) return;
-    this.#nextWatermark ??= { compared: lowest, leftMs: inFlightMsMax(this.#options) };
-    if (this.#nextWatermark.leftMs > 0) return;
+    this.#nextWatermark ??= { compared: lowest, waitedMs: 0, isDue: false };
+    if (!this.#nextWatermark.isDue) return;
     // Passes that ended during the wait need a wait of their own, and a member may have withdrawn its progress.
     const compared = Math.min(this.#nextWatermark.compared, lowest) as HlcTimestamp;
     this.#nextWatermark = undefined;
@@ -526,11 +532,11 @@ function lowestOf(timestamps: readonly HlcTimestamp[]): HlcTimestamp {
 }
 
 /** The wait of step 3: how long after a pass a copy of an older version may still be in flight. */
-function inFlightMsMax(options: TombstoneGcOptions): number {
-  const { forgetAfterMs, heartbeatEveryMs, peerSuspectAfterMaxMs, requestTimeoutMaxMs } = options;
+function inFlightMsMax(options: TombstoneGcOptions, suspectAfterMs: number): number {
+  const { forgetAfterMs, heartbeatEveryMs, requestTimeoutMaxMs } = options;
   // The wait has two parts. `deliveryMs` is how long the failure detector may take to suspect a peer that a repair
   // has not reached: one interval to send a heartbeat, its timeout, and at most another interval to notice that.
-  const deliveryMs = Math.max(DELIVERY_MS_MIN, peerSuspectAfterMaxMs + 2 * heartbeatEveryMs);
+  const deliveryMs = Math.max(DELIVERY_MS_MIN, suspectAfterMs + 2 * heartbeatEveryMs);
   // The other part is the longest request timeout, during which a read may still write back a value that the pass has
   // replaced. Each member waits out its own requests, so the limits of other members do not matter. `forgetAfterMs`
   // is never the smaller of the two in a configuration that the command line accepts.

@@ -320,6 +320,20 @@ describe("FailureDetector", () => {
     expect(detector.overdueAfterMs()).toBe(MIN_MS);
   });
 
+  test.each([
+    { hasBacklog: false, status: "late" },
+    { hasBacklog: true, status: "prompt" },
+  ])(
+    "a response after twice the maximum timeout leaves the peer $status if hasBacklog is $hasBacklog",
+    ({ hasBacklog, status }) => {
+      const { detector, now } = warmedUp(1);
+      const id = detector.recordSent(now);
+      detector.evaluate(now, hasBacklog);
+      detector.recordResponse(id, now + 2 * MAX_MS);
+      expect(detector.status(now + 2 * MAX_MS)).toBe(status);
+    },
+  );
+
   test("a peer that stays unresponsive after a pause of the local node is still suspected", () => {
     const { detector, now } = warmedUp(1);
     detector.recordSent(now);

@@ -7,6 +7,7 @@ import { parsePeers } from "../../../../src/core/config/config.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseNodeId, type NodeId } from "../../../../src/core/ids.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import { Backlog } from "../../../../src/core/limits/backlog.ts";
 import { encodeFailure } from "../../../../src/core/messages/response.ts";
 import {
   encodeHeartbeatResponse,
@@ -94,7 +95,9 @@ function setUp() {
     requestTimeoutMaxMs: 1_000,
   };
   const clusterConfig = () => firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
+  const backlog = new Backlog();
   const membership = new Membership(options, {
+    backlog,
     clock,
     telemetry: new RecordingTelemetry(),
     voter: () => ({ directory: undefined, claims: false }),
@@ -123,6 +126,7 @@ function setUp() {
     onHeartbeatRequest: (heartbeat) => received.push(heartbeat),
   });
   return {
+    backlog,
     heartbeats,
     start: (): void => {
       heartbeats.start();
@@ -286,6 +290,21 @@ describe("a peer's liveness", () => {
     expect(suspectMs()).toBe(atFirst + 60_000);
     respond(N2);
     expect(membership.view(N2).state).toEqual({ kind: "connected" });
+  });
+
+  test("may stall for a second while this node has a backlog, but not for two", async () => {
+    const { backlog, clock, respond, connect, membership, time, start } = setUp();
+    start();
+    connect(N2);
+    respond(N2);
+    backlog.note("overloaded", clock.now());
+    await time.advance(1_400);
+    expect(membership.isAtLeast(N2, "prompt")).toBe(true);
+    expect(membership.suspectAfterMsMax).toBe(1_500);
+    await time.advance(500);
+    expect(membership.isAtLeast(N2, "late")).toBe(false);
+    await time.advance(4_000);
+    expect(membership.suspectAfterMsMax).toBe(600);
   });
 
   test("stays up when the silence was caused by a pause of the local node", async () => {

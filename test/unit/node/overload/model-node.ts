@@ -1,4 +1,5 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { Backlog } from "../../../../src/core/limits/backlog.ts";
 import { LoadShedder, type RequestKind } from "../../../../src/node/http/overload/load-shedder.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
@@ -42,6 +43,7 @@ export class ModelNode {
   /** New connections come out of the kernel's queue, as fast as the node accepts them. */
   isBacklogged = false;
   readonly #accepts = { all: 0, backlogged: 0 };
+  readonly #backlog = new Backlog();
   readonly #clock = this.time.clock();
   readonly #costMs: number;
   readonly #latencyMs: number;
@@ -56,6 +58,7 @@ export class ModelNode {
     this.shedder = new LoadShedder(
       { hasTls, requestTimeoutMaxMs: 30_000 },
       {
+        backlog: this.#backlog,
         clock: this.#clock,
         telemetry: this.telemetry,
         accepts: () => ({ ...this.#accepts }),
@@ -65,6 +68,10 @@ export class ModelNode {
         utilisation: () => Number(this.#freeAt > this.#clock.now()),
       },
     );
+  }
+
+  get hasBacklog(): boolean {
+    return this.#backlog.lastsAt(this.#clock.now());
   }
 
   /** The resource does nothing for this long. */

@@ -13,17 +13,16 @@ import { drain, VirtualCluster } from "../../../support/virtual/virtual-cluster.
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 
 /** A single member whose timer ticks once a second. */
-async function startMember(peerSuspectAfterMaxMs = 600) {
+async function startMember(suspectAfterMsMax = 600) {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
   // `generation` changes with the layout, and `isSteady` is false during a rebalance.
-  const cluster = { generation: "1", isSteady: true };
+  const cluster = { generation: "1", isSteady: true, suspectAfterMsMax };
   const gc = new TombstoneGc(
     {
       forgetAfterMs: 12_000,
       antiEntropyKeysPerSecond: 1,
       requestTimeoutMaxMs: 5_000,
-      peerSuspectAfterMaxMs,
       heartbeatEveryMs: 200,
     },
     {
@@ -33,6 +32,7 @@ async function startMember(peerSuspectAfterMaxMs = 600) {
       peers: () => [],
       isSteady: () => cluster.isSteady,
       isInSync: () => true,
+      suspectAfterMsMax: () => cluster.suspectAfterMsMax,
       generation: () => cluster.generation,
       isFullyInSync: () => true,
       isFinal: () => true,
@@ -46,8 +46,8 @@ async function startMember(peerSuspectAfterMaxMs = 600) {
 }
 
 /** The same member, at the start of a pass that has a fence. */
-async function memberDuringPass(peerSuspectAfterMaxMs?: number) {
-  const member = await startMember(peerSuspectAfterMaxMs);
+async function memberDuringPass(suspectAfterMsMax?: number) {
+  const member = await startMember(suspectAfterMsMax);
   await member.time.advance(20_000);
   const fence = await member.gc.beginPass();
   expect(fence).toBeGreaterThan(NO_TIMESTAMP);
@@ -89,6 +89,17 @@ test("the GC watermark also waits until the failure detector would suspect a sta
   await time.advance(15_000);
   expect(gc.clusterWatermark).toBe(NO_TIMESTAMP);
   await time.advance(2_000);
+  expect(gc.clusterWatermark).toBe(fence);
+});
+
+test("the GC watermark waits longer if the failure detector's timeout grows during the wait", async () => {
+  const { cluster, fence, gc, time } = await memberDuringPass();
+  gc.onPassComplete(fence);
+  await time.advance(6_000);
+  cluster.suspectAfterMsMax = 1_500;
+  await time.advance(1_000);
+  expect(gc.clusterWatermark).toBe(NO_TIMESTAMP);
+  await time.advance(1_000);
   expect(gc.clusterWatermark).toBe(fence);
 });
 
