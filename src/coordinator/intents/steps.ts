@@ -23,7 +23,7 @@ import { Forward, KeyLockedError, type ForwardResult } from "../forwarding/forwa
 import type { ForwardModules, ForwardPlan } from "../forwarding/forward-plan.ts";
 import { proposingOrder } from "../engine/replica-order.ts";
 
-/** The timeout of a step's first try. By then the failure detector suspects a frozen proposer, so retries avoid it. */
+/** The timeout of a step's first try. By then a node without a backlog suspects a frozen proposer, and avoids it. */
 const FIRST_TRY_MS = 1_000;
 const FAILURES_MAX = 3;
 const PAUSE_MS = 10;

@@ -78,16 +78,12 @@ export class FailureDetector {
   #stallEndedAt = Number.NEGATIVE_INFINITY;
   /** This node's latest series of stalls. */
   #ownStalls = { count: 0, lastAt: Number.NEGATIVE_INFINITY };
-  #suspectAfterMsMax: number;
+  /** The longest timeout that the latest evaluation could apply. */
+  suspectAfterMsMax: number;
 
   constructor(options: FailureDetectorOptions) {
     this.#options = options;
-    this.#suspectAfterMsMax = options.peerSuspectAfterMaxMs;
-  }
-
-  /** The longest timeout that the latest evaluation could apply. */
-  get suspectAfterMsMax(): number {
-    return this.#suspectAfterMsMax;
+    this.suspectAfterMsMax = options.peerSuspectAfterMaxMs;
   }
 
   get inFlight(): number {
@@ -159,7 +155,7 @@ export class FailureDetector {
     if (this.#silent || request.sentAt < this.#stallEndedAt) return;
     // A request that may queue is not sampled, so the adaptive limit says nothing about it.
     const overdueAfterMs =
-      request.waitsFor === undefined ? this.overdueAfterMs() : this.#suspectAfterMsMax;
+      request.waitsFor === undefined ? this.overdueAfterMs() : this.suspectAfterMsMax;
     if (this.#attributableMs(request, now) > overdueAfterMs) this.#lateUntil = now + LATE_MS;
   }
 
@@ -184,7 +180,7 @@ export class FailureDetector {
   /** Must be called frequently, because only this method marks a peer as `silent`. */
   evaluate(now: number, hasBacklog = false): void {
     const factor = hasBacklog ? BACKLOG_TIMEOUT_FACTOR : 1;
-    this.#suspectAfterMsMax = this.#options.peerSuspectAfterMaxMs * factor;
+    this.suspectAfterMsMax = this.#options.peerSuspectAfterMaxMs * factor;
     if (now - this.#ownStalls.lastAt > STARVED.gapMsMax) this.#ownStalls.count = 0;
     // Resetting an ended `late` lets `isUnsuspected` answer without a clock.
     if (now >= this.#lateUntil) this.#lateUntil = Number.NEGATIVE_INFINITY;
@@ -207,7 +203,7 @@ export class FailureDetector {
   /** How long a response may take before it is overdue. */
   overdueAfterMs(): number {
     const { peerSuspectAfterMinMs, peerSuspectAfterMaxMs } = this.#options;
-    if (this.#suspectAfterMsMax > peerSuspectAfterMaxMs) return this.#suspectAfterMsMax;
+    if (this.suspectAfterMsMax > peerSuspectAfterMaxMs) return this.suspectAfterMsMax;
     // A starved node has no current samples either, because it discards those that span a stall.
     const isStarved = this.#ownStalls.count >= STARVED.stallsMin;
     if (this.#times.count < SAMPLES_MIN || isStarved) return peerSuspectAfterMaxMs;
@@ -219,7 +215,7 @@ export class FailureDetector {
 
   #isLate(request: Request, now: number): boolean {
     if (request.sentAt < this.#stallEndedAt) return false;
-    return this.#attributableMs(request, now) > this.#suspectAfterMsMax;
+    return this.#attributableMs(request, now) > this.suspectAfterMsMax;
   }
 
   /** The part of the request's wait that is attributable to the peer. */

@@ -61,7 +61,6 @@ export function createEnvironment(self: NodeId, modules: CommonModules): Environ
   const { buggify = NEVER, clock, mirrorLink, rng, telemetry, transport } = modules;
   const secret = modules.secret ?? new ClusterSecret(undefined);
   const current = new CurrentConfig(modules.clusterConfig);
-  const clusterConfig = current.get;
   return {
     self,
     backlog: modules.backlog,
@@ -72,7 +71,7 @@ export function createEnvironment(self: NodeId, modules: CommonModules): Environ
     secret,
     telemetry,
     current,
-    clusterConfig,
+    clusterConfig: current.get,
     transport,
   };
 }

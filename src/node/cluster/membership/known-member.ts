@@ -127,6 +127,13 @@ export class KnownMember {
     return this.#sentAt >= from && this.#respondedAt - this.#sentAt < (to - from) / 2;
   }
 
+  /** While a backlog delays suspicion, a recent heartbeat must show that the requests before it have arrived. */
+  isInSync(now: Instant): boolean {
+    const timeoutMs = this.detector.suspectAfterMsMax;
+    if (this.response?.resynchronising !== false) return false;
+    return timeoutMs === this.#options.peerSuspectAfterMaxMs || this.#sentAt >= now - timeoutMs;
+  }
+
   /** The peer has sent a heartbeat. */
   recordRequest(): void {
     this.#hasSentHeartbeat = true;

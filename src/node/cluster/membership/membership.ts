@@ -207,9 +207,8 @@ export class Membership {
 
   /** The peer responds promptly and reports that it is in sync. */
   isInSync(peer: NodeId): boolean {
-    return (
-      this.isAtLeast(peer, "prompt") && this.#members.get(peer)?.response?.resynchronising === false
-    );
+    const now = this.#modules.clock.now();
+    return this.isAtLeast(peer, "prompt") && this.#members.get(peer)?.isInSync(now) === true;
   }
 
   /** The peer with the lowest cost is queried first. */

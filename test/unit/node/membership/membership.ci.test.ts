@@ -307,6 +307,22 @@ describe("a peer's liveness", () => {
     expect(membership.suspectAfterMsMax).toBe(600);
   });
 
+  test("is not in sync without a recent heartbeat, if a backlog and a stall delay its suspicion", async () => {
+    const { backlog, clock, respond, connect, membership, time, start } = setUp();
+    start();
+    connect(N2);
+    respond(N2, { resynchronising: false });
+    backlog.note("overloaded", clock.now());
+    await time.advance(1_100);
+    expect(membership.isInSync(N2)).toBe(true);
+    clock.pause();
+    await time.advance(600);
+    clock.resume();
+    await time.advance(100);
+    expect(membership.isAtLeast(N2, "prompt")).toBe(true);
+    expect(membership.isInSync(N2)).toBe(false);
+  });
+
   test("stays up when the silence was caused by a pause of the local node", async () => {
     const { respond, clock, connect, membership, sent, time, start } = setUp();
     start();
