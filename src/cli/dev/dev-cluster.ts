@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import type { KvClient } from "../../client/client.ts";
 import { KvError } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
@@ -73,15 +74,14 @@ export class DevCluster {
 }
 
 /** Whether the node is ready and reaches every other member, so that the first request finds a complete cluster. */
-async function isReady(
-  client: Awaited<ReturnType<typeof openClient>>,
-  url: string,
-  signal: AbortSignal,
-): Promise<boolean> {
+async function isReady(client: KvClient, url: string, signal: AbortSignal): Promise<boolean> {
+  const options = { signal, timeoutMs: POLL_TIMEOUT_MS };
   try {
-    const { ready } = await client.admin.ready(url, { signal, timeoutMs: POLL_TIMEOUT_MS });
-    const { members } = await client.admin.cluster(url, { signal, timeoutMs: POLL_TIMEOUT_MS });
-    return ready && members.every(({ state }) => state !== "unreachable");
+    const { ready } = await client.admin.ready(url, options);
+    const { members, upgrade } = await client.admin.cluster(url, options);
+    // A new cluster refuses increments and transactions until it finalises itself, shortly after its members connect.
+    const isNew = upgrade?.final === null && members.every((one) => one.releaseSince === null);
+    return ready && !isNew && members.every(({ state }) => state !== "unreachable");
   } catch (error) {
     if (error instanceof KvError) return false;
     throw error;

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { commandOf } from "../../../src/cli/dev/process-command.ts";
+import { FORMAT_RELEASE } from "../../../src/core/releases/features.ts";
 import { KeepAliveConnection } from "../../support/http/keep-alive-connection.ts";
 import { needs } from "../../support/needs.ts";
 import { DEV_IDS, DevCluster } from "../../support/processes/dev-cluster.ts";
@@ -137,4 +138,12 @@ describe.skipIf(!needs("curl"))("kv dev", () => {
     expect(exitCode).toBe(1);
     expect(stderr).toContain("no node is left");
   });
+});
+
+test("a new cluster is announced as ready only once every node knows that it is finalised", async () => {
+  await using dev = await DevCluster.open();
+  const statuses = await Promise.all(
+    DEV_IDS.map(async (_, index) => (await fetch(`${dev.url(index)}/v1/cluster`)).json()),
+  );
+  expect(statuses).toMatchObject(DEV_IDS.map(() => ({ upgrade: { final: FORMAT_RELEASE } })));
 });
