@@ -5,6 +5,7 @@ import { justBelow } from "../../core/listing/key-range.ts";
 import { partitionOfRecordKey } from "../../core/record-key.ts";
 import { isLive } from "../../core/version/view.ts";
 import type { ScanRange } from "../../ports/storage.ts";
+import { countLeading } from "../../core/binary-search.ts";
 import type { WriteObserver, WrittenRecord } from "./store/record-cache.ts";
 
 // Lets listings skip dead records: tombstones and expired values, which stay in storage until they are collected. For
@@ -372,14 +373,7 @@ function contains({ low, high }: Interval, key: Uint8Array): boolean {
 
 /** Binary search for the first run that contains the key or lies above it. */
 function firstEndingAbove(runs: readonly Run[], key: Uint8Array): number {
-  let [low, high] = [0, runs.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    const run = runs[middle];
-    if (run !== undefined && compareBytes(run.high, key) <= 0) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return countLeading(runs, (run) => compareBytes(run.high, key) <= 0);
 }
 
 /** The lowest key above this one. */

@@ -1,6 +1,7 @@
 import { compareBytes } from "../../core/encoding/bytes.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { MetadataStorage, ScanBounds, ScanRange, StoragePage } from "../../ports/storage.ts";
+import { countLeading } from "../../core/binary-search.ts";
 import type { ReadTicket, RecordCache } from "./store/record-cache.ts";
 
 // A read-ahead cache for listings. Keys are spread by hash, so a page of a listing takes only about four records from
@@ -76,19 +77,7 @@ function pageIn(run: Run, { after, before }: ScanRange): StoragePage | undefined
   const reach = run.ended ? run.before : run.entries.at(-1)?.key;
   if (reach === undefined || compareBytes(reach, before) < 0) return undefined;
   if (compareBytes(after, run.after) < 0) return undefined;
-  const from = partitionPoint(run.entries, (key) => compareBytes(key, after) <= 0);
-  const to = partitionPoint(run.entries, (key) => compareBytes(key, before) < 0);
+  const from = countLeading(run.entries, ({ key }) => compareBytes(key, after) <= 0);
+  const to = countLeading(run.entries, ({ key }) => compareBytes(key, before) < 0);
   return { entries: run.entries.slice(from, to), ended: true, damaged: false };
-}
-
-/** Binary search: the number of leading entries whose keys pass the test. */
-function partitionPoint(entries: Run["entries"], passes: (key: Uint8Array) => boolean): number {
-  let [low, high] = [0, entries.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    const entry = entries[middle];
-    if (entry !== undefined && passes(entry.key)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

@@ -1,5 +1,6 @@
 import { latin1, latin1Text } from "../../core/encoding/bytes.ts";
 import type { ScanRange } from "../../ports/storage.ts";
+import { countLeading } from "../../core/binary-search.ts";
 
 /** Values by key, in byte order. An id is a key with one character for each byte. */
 export class SortedEntries {
@@ -45,11 +46,5 @@ export class SortedEntries {
 
 /** How many of the sorted ids are less than this one. */
 function countBelow(ids: readonly string[], id: string): number {
-  let [below, beyond] = [0, ids.length];
-  while (below < beyond) {
-    const middle = (below + beyond) >> 1;
-    if ((ids[middle] ?? "") < id) below = middle + 1;
-    else beyond = middle;
-  }
-  return below;
+  return countLeading(ids, (other) => other < id);
 }

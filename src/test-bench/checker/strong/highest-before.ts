@@ -1,3 +1,5 @@
+import { countLeading } from "../../../core/binary-search.ts";
+
 /** Finds the highest of the items whose position is below `limit`. */
 export type HighestBefore<T> = (limit: number) => T | undefined;
 
@@ -12,13 +14,5 @@ export function highestBefore<T>(
     if (last === undefined || height(item) > height(last)) records.push(item);
   }
   const positions = records.map(position);
-  return (limit) => {
-    let [low, high] = [0, records.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if ((positions[middle] ?? Infinity) < limit) low = middle + 1;
-      else high = middle;
-    }
-    return records[low - 1];
-  };
+  return (limit) => records[countLeading(positions, (at) => at < limit) - 1];
 }

@@ -7,6 +7,7 @@ import type {
   StoragePage,
   StorageReader,
 } from "../../../../ports/storage.ts";
+import { countLeading } from "../../../../core/binary-search.ts";
 import { compareKeys, filesIn, orDamage, type Entry } from "../format/files.ts";
 import { batchEntries, readLog } from "../format/log-file.ts";
 import { readManifest } from "../format/manifest.ts";
@@ -144,7 +145,7 @@ export class SalvageReader implements StorageReader {
 
   /** The newest version of each key from `start`, inclusive, to `end`, exclusive. */
   async *#newestVersions(start: string, end: string): AsyncGenerator<Entry> {
-    const at = firstIndex(this.#logEntries, ({ key }) => key >= start);
+    const at = countLeading(this.#logEntries, ({ key }) => key < start);
     let cursors: Cursor[] = [
       { entries: this.#logEntries, at, nextBlock: () => Promise.resolve(undefined) },
     ];
@@ -177,7 +178,7 @@ export class SalvageReader implements StorageReader {
 
   async #cursorAt(table: Table, start: string): Promise<Cursor> {
     // A block has no key above its `limit`, so the blocks before this one end before `start`.
-    let blockIndex = firstIndex((await this.#fileOf(table)).blocks, ({ limit }) => limit >= start);
+    let blockIndex = countLeading((await this.#fileOf(table)).blocks, ({ limit }) => limit < start);
     const nextBlock = async (): Promise<readonly Entry[] | undefined> => {
       const read = await readSorted(await this.#fileOf(table), blockIndex++);
       if (read === undefined) return undefined;
@@ -287,18 +288,6 @@ async function refill(cursor: Cursor): Promise<void> {
   while (entries?.length === 0) entries = await cursor.nextBlock();
   cursor.entries = entries ?? [];
   cursor.at = 0;
-}
-
-/** Binary search: `isReached` is false up to some index, and true from there on. */
-function firstIndex<T>(items: readonly T[], isReached: (item: T) => boolean): number {
-  let [low, high] = [0, items.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    const item = items[middle];
-    if (item !== undefined && isReached(item)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
 }
 
 function byKey(a: Entry, b: Entry): number {
