@@ -74,6 +74,12 @@ export class ByteWriter {
     this.#length += value.length;
   }
 
+  /** At most 65,535 bytes, length first. */
+  shortBytes(value: Uint8Array): void {
+    this.u16(value.length);
+    this.bytes(value);
+  }
+
   /** The bytes that these hexadecimal digits stand for, without a length. The digits are not validated. */
   hex(value: string): void {
     this.#reserve(value.length / 2);

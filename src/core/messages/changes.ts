@@ -102,8 +102,7 @@ const ENDED = 0x55;
 export function encodeLogRequest(writer: ByteWriter, request: LogRequest): void {
   const { bucket, prefix, since, deliveredUpTo, position, entriesMax, withMetadata } = request;
   writer.shortText(bucket);
-  writer.u16(prefix.length);
-  writer.bytes(prefix);
+  writer.shortBytes(prefix);
   writer.u64(since);
   writer.u64(deliveredUpTo);
   writer.u16(entriesMax);
@@ -168,8 +167,7 @@ export function encodeLogPage(writer: ByteWriter, response: LogResponse): void {
   writePartitionBitmap(writer, counts);
   for (const { number, key, metadata } of entries) {
     writer.u64(number);
-    writer.u16(key.length);
-    writer.bytes(key);
+    writer.shortBytes(key);
     if (metadata === undefined || metadata === "unknown") {
       writer.u8(metadata === undefined ? ABSENT : UNKNOWN);
       continue;

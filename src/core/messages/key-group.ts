@@ -45,8 +45,7 @@ export const ID_HASH_BYTES = 8;
 const LENGTH_BYTES = 4;
 
 export function encodeKey(writer: ByteWriter, key: RecordKey): void {
-  writer.u16(key.length);
-  writer.bytes(key);
+  writer.shortBytes(key);
 }
 
 /** @throws DecodeError */

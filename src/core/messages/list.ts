@@ -92,8 +92,7 @@ export function encodeList(writer: ByteWriter, request: ListRequest): void {
   const { bucket, prefix, after = EMPTY_BYTES, before, reverse, partitionSegments } = range;
   writer.shortText(bucket);
   for (const bytes of [prefix, after]) {
-    writer.u16(bytes.length);
-    writer.bytes(bytes);
+    writer.shortBytes(bytes);
   }
   writer.u16(entriesMax);
   writer.u8(
@@ -106,11 +105,11 @@ export function encodeList(writer: ByteWriter, request: ListRequest): void {
       (before === undefined ? 0 : HAS_BEFORE) |
       (partitionSegments === undefined ? 0 : HAS_SEGMENTS),
   );
-  if (before !== undefined) writeKey(writer, before);
+  if (before !== undefined) writer.shortBytes(before);
   if (partitionSegments !== undefined) writer.u8(partitionSegments);
   writePartitionBitmap(writer, partitions);
   if (aliveAt !== undefined) writer.u64(aliveAt);
-  for (const key of keys ?? []) writeKey(writer, key);
+  for (const key of keys ?? []) writer.shortBytes(key);
 }
 
 /** Which records a listing includes. The message's tag, which precedes the bytes encoded here, says which. */
@@ -196,10 +195,10 @@ export function encodeListPage(
   else if (through === undefined) writer.u8(PAGE_CONTINUES);
   else {
     writer.u8(PAGE_HAS_THROUGH);
-    writeKey(writer, through);
+    writer.shortBytes(through);
   }
   for (const { key, value, valueBytes } of entries) {
-    writeKey(writer, key);
+    writer.shortBytes(key);
     writer.u32(value.bytes.length);
     writer.bytes(value.bytes);
     if (valueBytes !== undefined) writer.u32(valueBytes);
@@ -262,11 +261,6 @@ function checkedRecordKey({ range, partitions }: RequestedKeys, key: Key): Recor
   const storageKey = recordKey(range.bucket, key, range.partitionSegments);
   if (partitions.has(partitionOfRecordKey(storageKey)) && isWithin(range, key)) return storageKey;
   throw new DecodeError("key that was not requested");
-}
-
-function writeKey(writer: ByteWriter, key: Key): void {
-  writer.u16(key.length);
-  writer.bytes(key);
 }
 
 /** @throws DecodeError */

@@ -364,8 +364,7 @@ function readMarkedStep(reader: ByteReader, mark: number): Step | undefined {
 /** A length of two bytes, then the JSON. Length 0 stands for undefined. */
 function writeJson(writer: ByteWriter, value: object | undefined): void {
   const bytes = value === undefined ? EMPTY_BYTES : utf8(JSON.stringify(value));
-  writer.u16(bytes.length);
-  writer.bytes(bytes);
+  writer.shortBytes(bytes);
 }
 
 function readJson(reader: ByteReader, length = reader.u16()): unknown {

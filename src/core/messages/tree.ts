@@ -84,7 +84,7 @@ export function encodeTreeRequest(writer: ByteWriter, request: TreeRequest): voi
   if (request.kind === "leaves") return;
   writer.u16(request.slotRange.first);
   writer.u16(request.slotRange.end);
-  encodeCursor(writer, request.after);
+  writer.shortBytes(request.after ?? EMPTY_BYTES);
 }
 
 /** @throws DecodeError */
@@ -133,7 +133,7 @@ export function encodeTreeResponse(
     case "leaves":
       return value.tree.encode(writer);
     case "keys":
-      encodeCursor(writer, value.next);
+      writer.shortBytes(value.next ?? EMPTY_BYTES);
       for (const entry of value.entries) encodeEntry(writer, entry);
   }
 }
@@ -194,11 +194,6 @@ function decodeEntry(reader: ByteReader): TreeEntry {
     recordBytes: reader.u32(),
     isCollectable: reader.u8() !== 0,
   };
-}
-
-function encodeCursor(writer: ByteWriter, cursor: Uint8Array = EMPTY_BYTES): void {
-  writer.u16(cursor.length);
-  writer.bytes(cursor);
 }
 
 function decodeCursor(reader: ByteReader): Uint8Array | undefined {

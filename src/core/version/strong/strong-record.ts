@@ -195,8 +195,7 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
   writeBallot(writer, promised);
   writeBallot(writer, accepted);
   if (mode !== MODE_STRONG) {
-    writer.u16(window.length);
-    writer.bytes(window);
+    writer.shortBytes(window);
   }
   const windowEnd = writer.length;
   writeIntents(writer, intents);
