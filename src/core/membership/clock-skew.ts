@@ -1,5 +1,6 @@
 import { majority } from "../buckets/bucket.ts";
 import type { NodeId } from "../ids.ts";
+import { certainlyExceeds } from "../mirror/clock-offset.ts";
 import type { ClockOffset } from "./peer-clock.ts";
 
 /**
@@ -13,11 +14,6 @@ export function disagreeingClocks(
   offsets: ReadonlyMap<NodeId, ClockOffset>,
   { members, clockOffsetMaxMs }: { readonly members: number; readonly clockOffsetMaxMs: number },
 ): readonly NodeId[] {
-  const skewed = [...offsets].filter(([, offset]) => isSkewed(offset, clockOffsetMaxMs));
+  const skewed = [...offsets].filter(([, offset]) => certainlyExceeds(offset, clockOffsetMaxMs));
   return skewed.length < majority(members) ? [] : skewed.map(([node]) => node);
-}
-
-/** Whether the two clocks certainly differ by more than the limit. */
-function isSkewed({ offsetMs, errorMs }: ClockOffset, clockOffsetMaxMs: number): boolean {
-  return Math.abs(offsetMs) - errorMs > clockOffsetMaxMs;
 }

@@ -1,14 +1,9 @@
+import type { ClockOffset } from "../membership/peer-clock.ts";
 import type { MirrorStatus } from "./status.ts";
 
 // The offset between the wall clocks of a mirror's two sites, which every request to the peer measures. It matters
 // because each site expires values by its own clock, and because timestamps decide between the writes of a two-way
 // mirror. A large offset is reported, and blocks a planned promotion.
-
-/** How far the peer's wall clock is ahead. The true offset is within `errorMs` of `offsetMs`. */
-export interface SiteOffset {
-  readonly offsetMs: number;
-  readonly errorMs: number;
-}
 
 /** A larger offset between two sites is reported. The alert rule has the same threshold. */
 export const SITE_OFFSET_MS_MAX = 500;
@@ -16,7 +11,7 @@ export const SITE_OFFSET_MS_MAX = 500;
 const UNKNOWN_ERROR_MS = 1_500;
 
 /** Whether the true offset is above the limit, however the round trip was divided between request and response. */
-export function certainlyExceeds({ offsetMs, errorMs }: SiteOffset, limitMs: number): boolean {
+export function certainlyExceeds({ offsetMs, errorMs }: ClockOffset, limitMs: number): boolean {
   return Math.abs(offsetMs) - errorMs > limitMs;
 }
 

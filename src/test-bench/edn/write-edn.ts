@@ -1,5 +1,6 @@
 import { toEDNString, type EDNVal } from "edn-data";
 import type { History, Operation } from "../checker/history.ts";
+import { isEffective } from "../checker/linearizable/subhistories.ts";
 
 const TYPES = { ok: "ok", "not-applied": "fail", unknown: "info" } as const;
 const STRING = /"(?:[^"\\]|\\.)*"/g;
@@ -69,18 +70,16 @@ export function isExport(text: string): boolean {
  * its first call and its first acknowledgement; each other attempt may take effect too, so its outcome is unknown.
  */
 function withoutRetries(operations: readonly Operation[]): readonly Operation[] {
-  const isAttempt = ({ kind, outcome }: Operation): boolean =>
-    kind !== "get" && outcome !== "not-applied";
   const firstCalls = new Map<string, number>();
   const firstAcks = new Map<string, Operation>();
-  for (const attempt of operations.filter(isAttempt)) {
+  for (const attempt of operations.filter(isEffective)) {
     const id = idOf(attempt);
     firstCalls.set(id, Math.min(attempt.call, firstCalls.get(id) ?? Infinity));
     const isEarlier = (attempt.end ?? Infinity) < (firstAcks.get(id)?.end ?? Infinity);
     if (attempt.outcome === "ok" && isEarlier) firstAcks.set(id, attempt);
   }
   return operations.map((it) => {
-    if (!isAttempt(it)) return it;
+    if (!isEffective(it)) return it;
     if (firstAcks.get(idOf(it)) !== it) return { ...it, outcome: "unknown" };
     return { ...it, call: firstCalls.get(idOf(it)) ?? it.call };
   });

@@ -9,6 +9,7 @@ import type {
   KvClient,
 } from "../../../client/client.ts";
 import { hasCode } from "../../../core/errors.ts";
+import { flagOf } from "../../../core/config/config.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { PLAN_CONTINUES, sentChange, withConsequence } from "../../interrupted-change.ts";
 import { openClient } from "../../open-client.ts";
@@ -74,7 +75,7 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell): void {
     ];
     const where = facts.length === 0 ? "" : ` (${facts.join("; ")})`;
     // Accepted even where it cannot change: the nodes say why, while "unknown option" would not.
-    const option = new Option(`--${dashed(name)} <${size ? "SIZE" : "VALUE"}>`, `${doc}${where}`);
+    const option = new Option(`${flagOf(name)} <${size ? "SIZE" : "VALUE"}>`, `${doc}${where}`);
     // The HTTP API takes no units.
     if (size)
       option.argParser(flagParser((text) => (text === "none" ? text : `${byteSize(size)(text)}`)));
@@ -246,10 +247,6 @@ function propertiesFrom(flags: BucketFlags): BucketSettings {
     return [[name, isNumber ? Number(text) : text]];
   });
   return Object.fromEntries(properties) as BucketSettings;
-}
-
-function dashed(name: string): string {
-  return name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 
 const HEAD =

@@ -6,11 +6,7 @@ import { KvError } from "../../../core/errors.ts";
 import { timestampOfMs, type HlcTimestamp } from "../../../core/hlc.ts";
 import type { BucketName, Key } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
-import {
-  certainlyExceeds,
-  SITE_OFFSET_MS_MAX,
-  type SiteOffset,
-} from "../../../core/mirror/clock-offset.ts";
+import { certainlyExceeds, SITE_OFFSET_MS_MAX } from "../../../core/mirror/clock-offset.ts";
 import {
   haveSameValues,
   liveVersions,
@@ -29,6 +25,7 @@ import type { PeerBucket, SiteRequest, SiteResponse } from "../../../core/mirror
 import { isInBucket, isPlacedBy } from "../../../core/record-key.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { MirrorLink, MirrorPeer } from "../../../ports/mirrors.ts";
+import type { ClockOffset } from "../../../core/membership/peer-clock.ts";
 
 const STATE_TIMEOUT_MS = 3_000;
 const PAGE_TIMEOUT_MS = 10_000;
@@ -42,7 +39,7 @@ interface PeerSiteModules {
 
 export interface PeerResponse extends SiteResponse {
   /** The peer read its clock at some time during the request. */
-  readonly clockOffset: SiteOffset;
+  readonly clockOffset: ClockOffset;
 }
 
 interface ComparedPage {

@@ -104,7 +104,7 @@ export class Subhistories {
   }
 }
 
-function isEffective({ kind, outcome }: Operation): boolean {
+export function isEffective({ kind, outcome }: Operation): boolean {
   return kind !== "get" && outcome !== "not-applied";
 }
 
