@@ -79,7 +79,6 @@ export interface CoordinatorOptions extends AdmissionOptions {
 export interface CoordinatorModules
   extends Omit<ProtocolModules, "backgroundRepairs" | "generateWriteId">, AdmissionModules {
   readonly cursors: CursorTokens;
-  readonly clusterConfig: () => ClusterConfig;
   readonly measureBucket: QuotasModules["measureBucket"];
   readonly subscribers: WaitingSubscribers;
   readonly rng: Rng;

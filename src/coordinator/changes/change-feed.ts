@@ -8,10 +8,9 @@ import {
 import { KvError } from "../../core/errors.ts";
 import { timestampOfMs } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
 import type { Admission } from "../admission/admission.ts";
 import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
 import { confirmConfig } from "../admission/config-guard.ts";
@@ -49,11 +48,9 @@ const RESTART_MS_MAX = 60_000;
 /** Safety margin for nodes that disagree on which tombstones have been garbage-collected. */
 const GC_MARGIN_MS = 60_000;
 
-interface ChangeFeedModules extends ChangesModules, ReadValuesModules {
+interface ChangeFeedModules extends ChangesModules, ReadValuesModules, ClusterModules {
   readonly admission: Admission;
-  readonly clusterConfig: () => ClusterConfig;
   readonly subscribers: WaitingSubscribers;
-  readonly telemetry: Telemetry;
   /** The node is stopping. */
   readonly isEnding: () => boolean;
 }

@@ -1,7 +1,6 @@
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
 import type { Directory } from "./store/directory.ts";
 import type { LeaseTimers } from "./store/leases/lease-timers.ts";
 import type { StoreRecords } from "./store/store.ts";
@@ -9,9 +8,7 @@ import type { EvictedWrites } from "../../ports/write-history.ts";
 import type { BucketName } from "../../core/ids.ts";
 
 /** What the local replica and its parts depend on. `StoreRecords` has the storage, its caches and the commit queue. */
-export interface ReplicaModules extends StoreRecords {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
+export interface ReplicaModules extends StoreRecords, BaseModules {
   /** The current reading of this node's clock, as an HLC timestamp. */
   readonly clockReading: () => HlcTimestamp;
   /** False if the partition may be missing acknowledged writes, so its content cannot be trusted. */

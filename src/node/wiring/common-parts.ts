@@ -6,11 +6,9 @@ import { ClusterSecret } from "../../core/access/cluster-secret.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Voter } from "../../core/layout/voters.ts";
-import type { BacklogModules, BaseModules } from "../../ports/base-modules.ts";
+import type { BacklogModules, BaseModules, ClusterModules } from "../../ports/base-modules.ts";
 import { NEVER, type Buggify } from "../../ports/buggify.ts";
-import type { Clock } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Transport } from "../../ports/transport.ts";
 import { Coordination, type CoordinationOptions } from "./coordination.ts";
 import { ConfigClient } from "../cluster/config/config-client.ts";
@@ -43,16 +41,13 @@ export interface CommonModules extends BaseModules, BacklogModules {
 }
 
 /** What exists before any part of the node does. */
-export interface Environment extends BacklogModules {
+export interface Environment extends BacklogModules, ClusterModules {
   readonly self: NodeId;
   readonly buggify: Buggify;
   readonly mirrorLink: MirrorLink | undefined;
-  readonly clock: Clock;
   readonly rng: Rng;
   readonly secret: ClusterSecret;
-  readonly telemetry: Telemetry;
   readonly current: CurrentConfig;
-  readonly clusterConfig: () => ClusterConfig;
   /** Only for opening, closing and serving. Requests to peers go through `membership.transport`. */
   readonly transport: Transport;
 }

@@ -45,7 +45,6 @@ export interface MaintenanceOptions
   extends AntiEntropyOptions, TombstoneGcOptions, FinaliserOptions {
   readonly id: NodeId;
   readonly clockOffsetMaxMs: number;
-  readonly requestTimeoutMaxMs: number;
 }
 
 interface MaintenanceModules extends ClusterModules {

@@ -5,7 +5,6 @@ import type { NodeInfo } from "../../core/releases/features.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { Member } from "../../core/layout/member.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type {
   OutgoingRequest,
   PeerState,
@@ -13,6 +12,7 @@ import type {
   Transport,
   TransportEvents,
 } from "../../ports/transport.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
 import type { Host, InProcessNetwork, Message } from "./in-process-network.ts";
 
 const WRITER_BYTES = 256;
@@ -26,10 +26,8 @@ export interface InProcessOptions {
   readonly peerReconnectDelayMs: number;
 }
 
-interface InProcessModules {
+interface InProcessModules extends BaseModules {
   readonly network: InProcessNetwork;
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
 }
 
 interface Link {

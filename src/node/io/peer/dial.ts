@@ -58,6 +58,7 @@ interface Abortable {
 export interface DialModules {
   /** Undefined: peers talk without TLS. */
   readonly certificates?: Certificates | undefined;
+  /** The node info: what this node says about itself in a handshake, such as its role and features. */
   readonly nodeInfo?: TransportEvents["nodeInfo"];
   /** Why this node rejects a peer with this node info; it returns undefined to accept the peer. */
   readonly refusalOfPeer?: TransportEvents["refusalOfPeer"];

@@ -11,10 +11,9 @@ import type { NodeInfo } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import { InFlight } from "../../../core/limits/in-flight.ts";
 import { tlsFailureOf } from "../../../core/tls-failure.ts";
-import type { BacklogModules } from "../../../ports/base-modules.ts";
-import type { Clock, Instant, Timer } from "../../../ports/clock.ts";
+import type { BacklogModules, BaseModules } from "../../../ports/base-modules.ts";
+import type { Instant, Timer } from "../../../ports/clock.ts";
 import type { Rng } from "../../../ports/rng.ts";
-import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { OutgoingRequest, PeerState } from "../../../ports/transport.ts";
 import { hasErrno } from "../files/has-errno.ts";
 import { dial, type DialledPeer, type DialModules, type DialOptions } from "./dial.ts";
@@ -61,10 +60,8 @@ export interface DnsModules {
   readonly resolve?: LookupModules["resolve"] | undefined;
 }
 
-interface PeerLinkModules extends DialModules, DnsModules, BacklogModules {
-  readonly clock: Clock;
+interface PeerLinkModules extends DialModules, DnsModules, BacklogModules, BaseModules {
   readonly rng: Rng;
-  readonly telemetry: Telemetry;
   readonly onConnected?: (peer: NodeId) => void;
   /** Called with the addresses that an authenticated peer has gossiped. */
   readonly onAddresses: (others: ReadonlyMap<NodeId, Address>) => void;

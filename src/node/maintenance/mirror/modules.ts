@@ -1,24 +1,20 @@
 import type { ConfigWaits } from "../../../coordinator/admission/config-guard.ts";
-import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
-import type { Clock } from "../../../ports/clock.ts";
 import type { Operations } from "../../../ports/operations.ts";
 import type { Rng } from "../../../ports/rng.ts";
+import type { ClusterModules } from "../../../ports/base-modules.ts";
 import type { LocalSite } from "./local-site.ts";
 import type { PeerSite } from "./peer-site.ts";
 import type { RecordFeed } from "../../../coordinator/mirror/record-feed.ts";
 import type { NodeId } from "../../../core/ids.ts";
-import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { MirrorMember } from "./mirror-member.ts";
 import type { HlcTimestamp } from "../../../core/hlc.ts";
 import type { RecordWriter } from "../../../coordinator/mirror/record-writer.ts";
 
 /** What any node needs to serve operators and the other site of a mirror. `node/wiring/mirroring.ts` assembles it. */
-export interface MirrorModules extends ConfigWaits {
+export interface MirrorModules extends ConfigWaits, ClusterModules {
   /** @throws KvError `clock-unsafe` if this node's clock is too far from those of the members */
   readonly checkClock: () => void;
-  readonly clock: Clock;
   readonly clockOffsetMaxMs: number;
-  readonly clusterConfig: () => ClusterConfig;
   readonly configLease: { readonly holds: boolean; readonly hasHeld: boolean };
   readonly configManager: { readonly isBehind: boolean };
   /** Reads this site's records, to send them or to compare them. */
@@ -27,7 +23,6 @@ export interface MirrorModules extends ConfigWaits {
   readonly operations: Pick<Operations, "list">;
   readonly peerSite: PeerSite;
   readonly rng: Rng;
-  readonly telemetry: Telemetry;
 }
 
 /** What a member needs in addition, to run the worker of a mirror. */

@@ -4,7 +4,7 @@ import { equalBytes, latin1, latin1Text } from "../../../core/encoding/bytes.ts"
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../../core/hlc.ts";
 import type { BucketName, Key, NodeId } from "../../../core/ids.ts";
 import { mergePages } from "../../../core/listing/merge-pages.ts";
-import { replicaGroups } from "../../../core/listing/replica-groups.ts";
+import { replicaGroups, type ReplicaGroup } from "../../../core/listing/replica-groups.ts";
 import type { ListResponse } from "../../../core/messages/list.ts";
 import {
   bucketOfRecordKey,
@@ -99,11 +99,9 @@ interface PageCounts {
 }
 
 /** The part of a bucket that lies in partitions with the same replicas. */
-interface PartitionGroup extends PlacedBucket {
+interface PartitionGroup extends PlacedBucket, ReplicaGroup {
   /** With fewer responses there is nothing to compare. */
   readonly responsesMin: number;
-  readonly replicas: readonly NodeId[];
-  readonly partitions: readonly number[];
 }
 
 /**
