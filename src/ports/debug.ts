@@ -22,6 +22,17 @@ export interface RequestTally {
   readonly failed: number;
 }
 
+/** A node's client traffic in the last five minutes, for `GET /v1/nodes`. */
+export interface Traffic {
+  readonly intervalMs: number;
+  /** When the newest sample ended, in milliseconds since 1970. */
+  readonly endedAtMs: number;
+  /** The upper bounds of the histograms. */
+  readonly boundsMs: readonly number[];
+  /** One for each interval, the oldest first. */
+  readonly samples: readonly RequestTally[];
+}
+
 /** A frequently requested key: as text if it is valid UTF-8, else as base64url. The counts are lower limits. */
 export type HotKey = ({ readonly key: string } | { readonly key64: string }) & {
   readonly bucket: string;

@@ -9,8 +9,9 @@ import {
 } from "../../test-bench/report/operation-counts.ts";
 import { verdictOf, type Report } from "../../test-bench/report/report.ts";
 import { shellWord } from "../output/quoting.ts";
+import type { Terminal } from "../output/output.ts";
 import { chosenCheckers, isOfUnknownMode, valuesChecker } from "./chosen-checkers.ts";
-import { historyOfKey, nameOf, readHistory, type CheckModules } from "./history-file.ts";
+import { historyOfKey, nameOf, readHistory } from "./history-file.ts";
 import type { OutputFiles } from "./outputs.ts";
 
 export interface CheckFlags extends OutputFiles {
@@ -41,7 +42,7 @@ export interface ResultFields {
 export async function checkFile(
   file: string,
   flags: CheckFlags,
-  modules: CheckModules,
+  modules: Terminal,
 ): Promise<CheckedFile> {
   const { replicas, checkers, onlyKey } = flags;
   const files = replicas === undefined ? [file] : [file, replicas];

@@ -2,7 +2,7 @@ import { allOperations, type Finding } from "../../test-bench/checker/history.ts
 import { onOneLine } from "../../test-bench/checker/wording.ts";
 import { verdictOf, type Report } from "../../test-bench/report/report.ts";
 import { CliError, EXIT } from "../exit-code.ts";
-import type { Output } from "../output/output.ts";
+import type { Output, Terminal } from "../output/output.ts";
 import {
   checkFile,
   commandOf,
@@ -10,7 +10,7 @@ import {
   type CheckFlags,
   type ResultFields,
 } from "./check-file.ts";
-import { nameOf, type CheckModules } from "./history-file.ts";
+import { nameOf } from "./history-file.ts";
 import { writeOutputs } from "./outputs.ts";
 
 const LABELS = { true: "passed", false: "violated", unknown: "undecided" } as const;
@@ -26,7 +26,7 @@ interface FileResult {
 export async function checkMany(
   files: readonly string[],
   flags: CheckFlags,
-  modules: CheckModules,
+  modules: Terminal,
 ): Promise<number> {
   const { output } = modules;
   refuseUnfitFlags(files, flags);
@@ -60,11 +60,7 @@ function refuseUnfitFlags(files: readonly string[], flags: CheckFlags): void {
   }
 }
 
-async function resultOf(
-  file: string,
-  flags: CheckFlags,
-  modules: CheckModules,
-): Promise<FileResult> {
+async function resultOf(file: string, flags: CheckFlags, modules: Terminal): Promise<FileResult> {
   try {
     const { report, notes } = await checkFile(file, flags, modules);
     if (allOperations(report.history).length === 0) {

@@ -5,7 +5,7 @@ import { utf8Text } from "../../core/encoding/bytes.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { jepsenFormOf, type JepsenForm } from "../../test-bench/edn/jepsen-form.ts";
 import type { Report } from "../../test-bench/report/report.ts";
-import type { Output } from "../output/output.ts";
+import type { Terminal } from "../output/output.ts";
 import { linesOf } from "../rows/lines.ts";
 import { compressionOf, decompressed } from "../rows/reading/decompress.ts";
 import { inUtf8, markedEncoding } from "../rows/reading/encoding.ts";
@@ -27,11 +27,6 @@ export interface HistoryFile extends Pick<Report, "faults" | "untimed"> {
   readonly skipped?: number;
 }
 
-export interface CheckModules {
-  readonly output: Output;
-  readonly shell: Shell;
-}
-
 /**
  * Reads one history from all the files; `-` is stdin.
  *
@@ -39,7 +34,7 @@ export interface CheckModules {
  */
 export async function readHistory(
   files: readonly string[],
-  { output, shell }: CheckModules,
+  { output, shell }: Terminal,
 ): Promise<HistoryFile> {
   const texts: (readonly string[])[] = [];
   for (const file of files) texts.push(await textsOf(file, shell));

@@ -4,10 +4,10 @@ import { countsLines } from "../../test-bench/report/operation-counts.ts";
 import { checkFile, resultFields, type CheckFlags } from "../check/check-file.ts";
 import { checkMany } from "../check/check-many.ts";
 import { CliError, EXIT } from "../exit-code.ts";
-import type { CheckModules } from "../check/history-file.ts";
 import { refuseOverwrite, writeOutputs } from "../check/outputs.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { Shell } from "../shell.ts";
+import type { Terminal } from "../output/output.ts";
 
 export function addCheck(program: KvCommand, shell: Shell): void {
   const command = program
@@ -44,7 +44,7 @@ export function addCheck(program: KvCommand, shell: Shell): void {
   });
 }
 
-async function checkOne(file: string, flags: CheckFlags, modules: CheckModules): Promise<number> {
+async function checkOne(file: string, flags: CheckFlags, modules: Terminal): Promise<number> {
   const { output } = modules;
   const { report, plainValues, notes } = await checkFile(file, flags, modules);
   const fields = resultFields(report);

@@ -10,7 +10,7 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { addBucketOptions, wordBytes, type KeyFlags } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { openClient } from "../open-client.ts";
-import type { Output } from "../output/output.ts";
+import type { Output, Terminal } from "../output/output.ts";
 import type { Shell } from "../shell.ts";
 import { runCommand } from "./run-command.ts";
 import { Watchdog } from "./watchdog.ts";
@@ -29,11 +29,6 @@ interface Wanted {
   readonly name: string;
   readonly value: string;
   readonly command: readonly string[];
-}
-
-interface Modules {
-  readonly shell: Shell;
-  readonly output: Output;
 }
 
 /** How much of `--wait` the first read may take. */
@@ -84,7 +79,7 @@ export function checkedCommand(words: readonly string[], self: Command): readonl
 }
 
 /** Acquires the lease, and holds it while the command runs, or else until kv is interrupted. */
-export async function hold(wanted: Wanted, flags: HoldFlags, modules: Modules): Promise<number> {
+export async function hold(wanted: Wanted, flags: HoldFlags, modules: Terminal): Promise<number> {
   const { shell, output } = modules;
   await using client = await openLeaseClient(flags);
   // Started first, so that it does not delay the command.
@@ -132,7 +127,7 @@ export function noteEachCause(
 async function acquire(
   { name, value }: Wanted,
   flags: HoldFlags,
-  modules: Modules & { readonly client: KvClient },
+  modules: Terminal & { readonly client: KvClient },
 ): Promise<Lease> {
   const { bucket, ttl, wait } = flags;
   const { client, shell, output } = modules;
@@ -168,7 +163,7 @@ async function acquire(
 async function readHolder(
   name: string,
   { bucket, wait }: HoldFlags,
-  { client, shell: { signal }, output }: Modules & { readonly client: KvClient },
+  { client, shell: { signal }, output }: Terminal & { readonly client: KvClient },
 ): Promise<ReadResult | undefined> {
   const timeoutMs = wait ? Math.min(Math.ceil(wait * 1000), HOLDER_READ_MS) : undefined;
   try {

@@ -7,8 +7,7 @@ import type { Lease } from "../../client/leases/lease.ts";
 import { messageOf } from "../../core/errors.ts";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { CliError } from "../exit-code.ts";
-import type { Output } from "../output/output.ts";
-import type { Shell } from "../shell.ts";
+import type { Output, Terminal } from "../output/output.ts";
 import { ProcessTree } from "./process-tree.ts";
 import type { Watchdog } from "./watchdog.ts";
 
@@ -25,9 +24,7 @@ const POLL_MS = 50;
 /** Children that take longer than this to exit are reported. */
 const REPORT_AFTER_MS = 1_000;
 
-interface Modules {
-  readonly shell: Shell;
-  readonly output: Output;
+interface Modules extends Terminal {
   readonly watchdog: Watchdog;
 }
 

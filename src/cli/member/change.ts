@@ -10,8 +10,7 @@ import { warnIfRefused } from "../plan/make.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
 import { endpointsOf, type GlobalFlags } from "../settings/global-flags.ts";
-import type { Output } from "../output/output.ts";
-import type { Shell } from "../shell.ts";
+import type { Output, Terminal } from "../output/output.ts";
 import { newestOf } from "../../health/progress.ts";
 import { waitForRebalance, queryStatuses } from "../status/wait-for-rebalance.ts";
 import { printPlan } from "../plan/show.ts";
@@ -31,10 +30,8 @@ export interface ChangeFlags extends GlobalFlags {
 
 type RequestedChange = Exclude<MemberChange, { readonly kind: "advance" }>;
 
-interface ChangeContext {
+interface ChangeContext extends Terminal {
   readonly flags: ChangeFlags;
-  readonly output: Output;
-  readonly shell: Shell;
 }
 
 /** @returns the exit code */

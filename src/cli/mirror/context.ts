@@ -1,20 +1,17 @@
 import { CliError, exitCodeOf, exitCodeOfAll, Interrupted } from "../exit-code.ts";
-import { errorLine, type Output } from "../output/output.ts";
-import type { Shell } from "../shell.ts";
+import { errorLine, type Terminal } from "../output/output.ts";
 import type { MirrorClient } from "./mirror-client.ts";
 
 const CONCURRENT_BUCKETS = 8;
 const COMMAND_BUCKET = /(?<=kv mirror \w+ )[^ ']+/g;
 
-export interface MirrorContext {
+export interface MirrorContext extends Terminal {
   readonly buckets: readonly string[];
   /** Exactly one bucket was named, so the output is one object and not a list. */
   readonly isSingle: boolean;
   /** The buckets as the command line selected them, for commands that a message advises. */
   readonly selection: string;
   readonly client: MirrorClient;
-  readonly output: Output;
-  readonly shell: Shell;
   /** `--timeout`, if it is on the command line. */
   readonly waitMs: number | undefined;
 }

@@ -8,6 +8,12 @@ import { report, write, type Shell } from "../shell.ts";
 import { escapeControls, escapeKeepingColors, escapeInline } from "./terminal-text.ts";
 import { withoutCredentials } from "./typed-credentials.ts";
 
+/** Where a command reads and writes. */
+export interface Terminal {
+  readonly output: Output;
+  readonly shell: Shell;
+}
+
 export interface OutputOptions {
   readonly format: Format;
   readonly quiet: boolean;

@@ -16,9 +16,8 @@ import { CHANGE_MS_MAX } from "../key-options.ts";
 import { queryStatuses, waitForRebalance } from "../status/wait-for-rebalance.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
-import type { Output } from "../output/output.ts";
+import type { Output, Terminal } from "../output/output.ts";
 import { endpointsOf, type GlobalFlags } from "../settings/global-flags.ts";
-import type { Shell } from "../shell.ts";
 import { showPlan } from "./show.ts";
 
 export interface PlanFlags extends GlobalFlags {
@@ -28,10 +27,8 @@ export interface PlanFlags extends GlobalFlags {
   readonly yes?: boolean;
 }
 
-export interface PlanContext {
+export interface PlanContext extends Terminal {
   readonly flags: PlanFlags;
-  readonly output: Output;
-  readonly shell: Shell;
 }
 
 /** Previews a plan, checks that it is confirmed, and applies it. @returns the exit code */

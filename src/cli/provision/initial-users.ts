@@ -3,8 +3,7 @@ import type { KvClient } from "../../client/client.ts";
 import { parseStoredUsers } from "../../core/access/stored-users.ts";
 import { usersText, type User, type Users } from "../../core/access/users.ts";
 import { KvError } from "../../core/errors.ts";
-import type { Output } from "../output/output.ts";
-import type { Shell } from "../shell.ts";
+import type { Terminal } from "../output/output.ts";
 import { hashOfToken, saveFallback } from "../users/tokens.ts";
 import { readUsers } from "../users/user-store.ts";
 import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
@@ -16,10 +15,8 @@ const TOKEN_FILES = [
   { role: "reader", file: FILES.prometheusToken },
 ];
 
-interface Context {
+interface Context extends Terminal {
   readonly directory: ClusterDirectory;
-  readonly output: Output;
-  readonly shell: Shell;
 }
 
 /**

@@ -9,8 +9,7 @@ import { requireSupport } from "../../test-bench/workload/workloads.ts";
 import { CliError, EXIT, Interrupted } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import { withHealing } from "../nemesis/with-healing.ts";
-import type { Output } from "../output/output.ts";
-import type { Shell } from "../shell.ts";
+import type { Output, Terminal } from "../output/output.ts";
 import { planTest, type Plan } from "./plan.ts";
 import { reportRun, type Reported } from "./report-run.ts";
 import type { RunFlags } from "./run-flags.ts";
@@ -19,11 +18,6 @@ import type { RunFlags } from "./run-flags.ts";
 const DRIVER_SECONDS_MAX = 45;
 const CLOSE_SECONDS_MAX = 5;
 
-interface Modules {
-  readonly shell: Shell;
-  readonly output: Output;
-}
-
 interface Outcome {
   readonly reported: Reported;
   /** An interruption, or a failure to heal. */
@@ -31,7 +25,7 @@ interface Outcome {
 }
 
 /** `kv test run`. @returns the exit code */
-export async function testCluster(flags: RunFlags, modules: Modules): Promise<number> {
+export async function testCluster(flags: RunFlags, modules: Terminal): Promise<number> {
   const plan = await planTest(flags, modules.shell);
   // A driver that lacks an error listener throws when its node dies. That must not skip the report and the clean-up.
   const crashed = new AbortController();
@@ -117,7 +111,7 @@ async function announce(plan: Plan, { bucket }: Store, output: Output): Promise<
 async function runAndReport(
   { options, nemesis, run }: Plan,
   { junit }: RunFlags,
-  modules: Modules & { readonly store: Store; readonly crashed: AbortSignal },
+  modules: Terminal & { readonly store: Store; readonly crashed: AbortSignal },
 ): Promise<Outcome> {
   const { shell, output, store, crashed } = modules;
   const onProgress = (text: string): void => void output.note(text).catch(() => undefined);

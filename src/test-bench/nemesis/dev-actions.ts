@@ -1,4 +1,5 @@
 import { messageOf } from "../../core/errors.ts";
+import type { DevNodeView } from "../../ports/dev-nodes.ts";
 import { InvalidNemesis, NemesisError, type FaultActions } from "./fault-actions.ts";
 
 /** A node responds to a status request within a second, unless it is paused. */
@@ -6,17 +7,10 @@ const STATUS_TIMEOUT_MS = 5_000;
 /** `kv dev` waits up to 10 s for a node to start. */
 const ACTION_TIMEOUT_MS = 20_000;
 
-/** An entry of `dev` in the response to `GET /v1/nodes`. */
-interface DevNode {
-  readonly node: string;
-  readonly url: string;
-  readonly state: "running" | "paused" | "ended";
-}
-
 interface Status {
   /** The endpoint that responded. */
   readonly endpoint: string;
-  readonly nodes: readonly DevNode[] | null;
+  readonly nodes: readonly DevNodeView[] | null;
   readonly hasWorkers: boolean;
 }
 

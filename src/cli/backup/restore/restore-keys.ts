@@ -1,12 +1,11 @@
 import type { KvClient } from "../../../client/client.ts";
 import { EXIT } from "../../exit-code.ts";
-import { errorLine, type Output } from "../../output/output.ts";
+import { errorLine, type Output, type Terminal } from "../../output/output.ts";
 import { exitCodeAfter, type ImportTally } from "../../rows/import-rows.ts";
 import { Progress } from "../../rows/progress.ts";
 import { RowClient } from "../../rows/row-client.ts";
 import { RowErrors } from "../../rows/row-errors.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
-import type { Shell } from "../../shell.ts";
 import type { LatestRows } from "../latest-rows.ts";
 import type { Manifest } from "../manifest.ts";
 import type { LwwGuard } from "./lww-guard.ts";
@@ -37,11 +36,9 @@ interface Job {
   readonly file: string | undefined;
 }
 
-interface Modules {
+interface Modules extends Terminal {
   readonly lister: Pick<KvClient, "list">;
   readonly lww: LwwGuard;
-  readonly output: Output;
-  readonly shell: Shell;
 }
 
 /** Writes the backup's keys, applies its deletes if asked to, and reports the result. @returns the exit code */

@@ -17,7 +17,7 @@ import { CliError, EXIT } from "../../exit-code.ts";
 import { concurrencyOption, wholeNumber } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { openClient } from "../../open-client.ts";
-import type { Output } from "../../output/output.ts";
+import type { Output, Terminal } from "../../output/output.ts";
 import { endpointsOf } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
 import { BULK_OPTIONS } from "../../rows/row-client.ts";
@@ -93,10 +93,8 @@ function parseToken(text: string): number {
   throw new InvalidArgumentError("It must be a fencing token, or 0.");
 }
 
-interface CommandContext {
+interface CommandContext extends Terminal {
   readonly command: Command;
-  readonly output: Output;
-  readonly shell: Shell;
 }
 
 async function restore(

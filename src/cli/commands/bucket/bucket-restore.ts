@@ -20,7 +20,7 @@ interface RestoreFlags extends GlobalFlags {
   readonly ttl: boolean;
 }
 
-interface NamedBucket {
+export interface NamedBucket {
   readonly name: string;
   readonly properties: BucketSettings;
 }

@@ -21,7 +21,7 @@ import type { Output } from "../../output/output.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { waitForPlan, makePlan, warnOfLowerN, type PlanContext } from "../../plan/make.ts";
-import { addBucketRestore } from "./bucket-restore.ts";
+import { addBucketRestore, type NamedBucket } from "./bucket-restore.ts";
 import { usageCaveats, usageCells } from "../../../health/usage-text.ts";
 import { quotaColumn, USAGE_HEAD, usageIfAvailable } from "../../status/usage.ts";
 import { quorumChangeNotes } from "../../../health/plans/quorum-changes.ts";
@@ -296,13 +296,8 @@ function defaultOf(name: Name): string {
   return PROPERTIES[name].size ? byteSizeText(Number(value)) : String(value);
 }
 
-interface Resized {
-  readonly name: string;
-  readonly properties: BucketSettings;
-}
-
 /** Shows what another N of a bucket would move, and changes nothing. @returns the exit code */
-function dryResize({ name, properties }: Resized, context: PlanContext): Promise<number> {
+function dryResize({ name, properties }: NamedBucket, context: PlanContext): Promise<number> {
   return makePlan({ sizes: sizesOf(name, properties) }, context);
 }
 
@@ -310,7 +305,7 @@ function dryResize({ name, properties }: Resized, context: PlanContext): Promise
 async function previewResize(
   client: KvClient,
   output: Output,
-  { name, properties, ...options }: Resized & RequestOptions,
+  { name, properties, ...options }: NamedBucket & RequestOptions,
 ): Promise<void> {
   if (properties.n === undefined || output.forPrograms) return;
   try {

@@ -1,9 +1,8 @@
 import { CliError, EXIT } from "../../exit-code.ts";
 import { openNemesis } from "../../nemesis/open-nemesis.ts";
 import { withHealing } from "../../nemesis/with-healing.ts";
-import type { Output } from "../../output/output.ts";
+import type { Output, Terminal } from "../../output/output.ts";
 import { endpointsOf, type EndpointFlags } from "../../settings/global-flags.ts";
-import type { Shell } from "../../shell.ts";
 import { runScenario, type Matrix, type MatrixRow } from "./scenario.ts";
 import { withTemporaryCluster } from "./temporary-cluster.ts";
 import { N, readsNeedAgreement, type Behaviour } from "./theory.ts";
@@ -29,11 +28,6 @@ LOST WRITE  after healing, a read at R=${N} found neither an acknowledged write 
 export interface MatrixFlags extends EndpointFlags {
   readonly nemesis?: string;
   readonly requestTimeout: number;
-}
-
-interface Terminal {
-  readonly output: Output;
-  readonly shell: Shell;
 }
 
 /** @returns the exit code */

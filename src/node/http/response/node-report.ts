@@ -3,7 +3,7 @@ import { KvError } from "../../../core/errors.ts";
 import { utf8 } from "../../../core/encoding/bytes.ts";
 import type { ReportBytes } from "../../../core/messages/report.ts";
 import type { NodeView, PeerReport, ProcessView } from "../../../ports/node-view.ts";
-import type { Traffic } from "../../io/traffic/traffic-log.ts";
+import type { Traffic } from "../../../ports/debug.ts";
 import { clusterJson, type ClusterJson } from "./cluster-json.ts";
 
 // A node's status report. `GET /v1/nodes` collects one from each node over the peer connections, and `/readyz` uses the

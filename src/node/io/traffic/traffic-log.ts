@@ -1,17 +1,7 @@
 import type { Clock, Instant } from "../../../ports/clock.ts";
-import type { RequestTally } from "../../../ports/debug.ts";
+import type { RequestTally, Traffic } from "../../../ports/debug.ts";
 import { Worker } from "../../background/worker.ts";
 import { BOUNDS_MS, difference, type RequestCounts } from "./request-counts.ts";
-
-/** This node's client traffic in the last five minutes, for `GET /v1/nodes`. */
-export interface Traffic {
-  readonly intervalMs: number;
-  /** When the newest sample ended, in milliseconds since 1970. */
-  readonly endedAtMs: number;
-  readonly boundsMs: readonly number[];
-  /** One for each interval, the oldest first. */
-  readonly samples: readonly RequestTally[];
-}
 
 const INTERVAL_MS = 10_000;
 const SAMPLES_MAX = 30;

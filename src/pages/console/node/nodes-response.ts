@@ -1,18 +1,8 @@
 import type { ClusterStatus } from "../../../client/calls/cluster-status.ts";
 import type { User } from "../../../core/access/users.ts";
 import type { ProcessView } from "../../../ports/node-view.ts";
-import type { RequestTally } from "../../../ports/debug.ts";
+import type { Traffic } from "../../../ports/debug.ts";
 import type { DevNodeView } from "../../../ports/dev-nodes.ts";
-
-export interface Traffic {
-  readonly intervalMs: number;
-  /** When the newest sample ended, as Unix time in milliseconds. */
-  readonly endedAtMs: number;
-  /** The upper bounds of the histograms. */
-  readonly boundsMs: readonly number[];
-  /** The oldest first. */
-  readonly samples: readonly RequestTally[];
-}
 
 /** One node in the response of `GET /v1/nodes`. */
 export interface NodeReport {

@@ -1,7 +1,8 @@
 // The console accumulates each node's traffic reports for its charts. `trafficOf` takes the reads per 10 s interval.
 import { expect, test } from "vitest";
 import { remember, type History } from "../../../../src/pages/console/health/traffic/history.ts";
-import type { NodeReport, Traffic } from "../../../../src/pages/console/node/nodes-response.ts";
+import type { NodeReport } from "../../../../src/pages/console/node/nodes-response.ts";
+import type { Traffic } from "../../../../src/ports/debug.ts";
 import { INTERVAL_MS, NOW, trafficOf } from "./traffic.ts";
 
 function reportsWith(traffic: Traffic | null): readonly NodeReport[] {

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { total } from "../../../../src/health/traffic/histogram.ts";
 import { merge } from "../../../../src/pages/console/health/traffic/merge.ts";
-import type { Traffic } from "../../../../src/pages/console/node/nodes-response.ts";
+import type { Traffic } from "../../../../src/ports/debug.ts";
 import { INTERVAL_MS, NOW, trafficOf } from "./traffic.ts";
 
 // The reads of all nodes in each of the chart's last `length` slots, oldest first.

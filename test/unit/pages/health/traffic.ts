@@ -1,4 +1,4 @@
-import type { Traffic } from "../../../../src/pages/console/node/nodes-response.ts";
+import type { Traffic } from "../../../../src/ports/debug.ts";
 
 export const INTERVAL_MS = 10_000;
 /** A whole number of intervals. */

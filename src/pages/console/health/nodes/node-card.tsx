@@ -1,5 +1,6 @@
+import type { Traffic } from "../../../../ports/debug.ts";
 import { nodeStateOf } from "../../node/node-state.ts";
-import type { NodeReport, Traffic } from "../../node/nodes-response.ts";
+import type { NodeReport } from "../../node/nodes-response.ts";
 import { rateText } from "../../../../health/traffic/figures.ts";
 import { total } from "../../../../health/traffic/histogram.ts";
 import { isOperator } from "../../node/user.ts";

@@ -1,4 +1,5 @@
-import type { NodeReport, Traffic } from "../../node/nodes-response.ts";
+import type { Traffic } from "../../../../ports/debug.ts";
+import type { NodeReport } from "../../node/nodes-response.ts";
 import { onBounds } from "../../../../health/traffic/histogram.ts";
 
 /** The maximum number of samples that the page keeps per node. */

@@ -1,6 +1,6 @@
-import type { Traffic } from "../../node/nodes-response.ts";
 import type { Slot } from "../../../../health/traffic/figures.ts";
 import { added, onBounds, type Counts } from "../../../../health/traffic/histogram.ts";
+import type { Traffic } from "../../../../ports/debug.ts";
 
 export interface Merged {
   readonly intervalMs: number;
