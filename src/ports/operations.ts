@@ -33,9 +33,7 @@ export interface Traced {
   readonly span?: Span | undefined;
 }
 
-export interface ReadRequest extends Traced {
-  readonly bucket: BucketName;
-  readonly key: Key;
+export interface ReadRequest extends Traced, KeyAddress {
   /** R. Defaults to the bucket's. */
   readonly r: QuorumChoice | undefined;
   /** Overrides a bucket's background read repair. Only the change feed sets it. */
@@ -47,9 +45,7 @@ export interface ReadRequest extends Traced {
   readonly session?: string | undefined;
 }
 
-export interface WriteRequest extends Traced {
-  readonly bucket: BucketName;
-  readonly key: Key;
+export interface WriteRequest extends Traced, KeyAddress {
   /** undefined deletes, unless there is an `update`: a tombstone is written. */
   readonly content: Content | undefined;
   /** Strong buckets only, and without `content`. A touch fails with `key-not-found` if the key has no value. */
@@ -334,9 +330,7 @@ export interface Placement {
   readonly preferenceList: readonly Member[];
 }
 
-export interface ExplainRequest extends Traced {
-  readonly bucket: BucketName;
-  readonly key: Key;
+export interface ExplainRequest extends Traced, KeyAddress {
   readonly timeoutMs: number | undefined;
 }
 

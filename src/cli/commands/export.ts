@@ -7,7 +7,7 @@ import {
   concurrencyOption,
   type KeyFlags,
 } from "../key-options.ts";
-import { errorLine, type Output } from "../output/output.ts";
+import { errorLine, type Terminal } from "../output/output.ts";
 import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { bulkTimeout, isBucketTyped } from "../settings/apply.ts";
@@ -60,7 +60,7 @@ complete.`;
 async function exportTo(
   file: string,
   command: Command,
-  { output, shell }: { readonly output: Output; readonly shell: Shell },
+  { output, shell }: Terminal,
 ): Promise<number> {
   const flags = command.optsWithGlobals<ExportFlags>();
   const { r, concurrency, includeLeases, quiet } = flags;

@@ -6,7 +6,7 @@ import {
   concurrencyOption,
   type WriteFlags,
 } from "../key-options.ts";
-import { errorLine, type Output } from "../output/output.ts";
+import { errorLine, type Output, type Terminal } from "../output/output.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { addReadingOptions, choiceOf } from "../rows/reading/reading-options.ts";
 import { bulkTimeout, isBucketTyped } from "../settings/apply.ts";
@@ -76,7 +76,7 @@ repeat an import.`;
 async function importFrom(
   file: string,
   command: Command,
-  { output, shell }: { readonly output: Output; readonly shell: Shell },
+  { output, shell }: Terminal,
 ): Promise<number> {
   const flags = command.optsWithGlobals<ImportFlags>();
   const { bucket, concurrency, dryRun = false } = flags;

@@ -5,11 +5,11 @@ import { openClient } from "../open-client.ts";
 import { addTimeout, wholeNumber } from "../key-options.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { nodeId, nodeIds, peer, weight, zone } from "../member/arguments.ts";
-import { changeMembers, type ChangeFlags } from "../member/change.ts";
+import { changeMembers } from "../member/change.ts";
 import { okToStop, STOP_WAIT_MS, type StopFlags } from "../member/ok-to-stop.ts";
 import { showMembers } from "../member/show.ts";
 import type { Shell } from "../shell.ts";
-import { makePlan, type PlanFlags } from "../plan/make.ts";
+import { makePlan, type PlanFlags, type ChangeFlags } from "../plan/make.ts";
 import { addPlanOptions, planFlags } from "../plan/options.ts";
 
 interface RemoveFlags extends PlanFlags {

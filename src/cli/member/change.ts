@@ -6,10 +6,10 @@ import { addressText } from "../../core/address.ts";
 import type { MemberChange } from "../../core/layout/member-change.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { CHANGE_MS_MAX } from "../key-options.ts";
-import { warnIfRefused } from "../plan/make.ts";
+import { warnIfRefused, type ChangeFlags } from "../plan/make.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
-import { endpointsOf, type GlobalFlags } from "../settings/global-flags.ts";
+import { endpointsOf } from "../settings/global-flags.ts";
 import type { Output, Terminal } from "../output/output.ts";
 import { newestOf } from "../../health/progress.ts";
 import { waitForRebalance, queryStatuses } from "../status/wait-for-rebalance.ts";
@@ -21,12 +21,6 @@ import { showMembers } from "./show.ts";
 
 /** After this long without a response, `--wait` looks for the reason. */
 const SLOW_CHANGE_MS = 2_500;
-
-export interface ChangeFlags extends GlobalFlags {
-  readonly dryRun?: boolean;
-  readonly timeout?: number;
-  readonly wait?: boolean;
-}
 
 type RequestedChange = Exclude<MemberChange, { readonly kind: "advance" }>;
 

@@ -2,8 +2,7 @@ import { spawnSync } from "node:child_process";
 import process from "node:process";
 import { messageOf } from "../../core/errors.ts";
 import { CliError, EXIT, Interrupted } from "../exit-code.ts";
-import type { Output } from "../output/output.ts";
-import type { Shell } from "../shell.ts";
+import type { Terminal } from "../output/output.ts";
 import { asCliError, kvCommand, type OpenNemesis } from "./open-nemesis.ts";
 
 const ENDING: ReadonlySet<NodeJS.Signals> = new Set(["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"]);
@@ -16,7 +15,7 @@ const ENDING: ReadonlySet<NodeJS.Signals> = new Set(["SIGINT", "SIGTERM", "SIGHU
  */
 export async function withHealing<T>(
   { control, healArguments }: OpenNemesis,
-  { shell, output }: { readonly shell: Shell; readonly output: Output },
+  { shell, output }: Terminal,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   shell.signal.throwIfAborted();

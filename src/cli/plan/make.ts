@@ -20,10 +20,13 @@ import type { Output, Terminal } from "../output/output.ts";
 import { endpointsOf, type GlobalFlags } from "../settings/global-flags.ts";
 import { showPlan } from "./show.ts";
 
-export interface PlanFlags extends GlobalFlags {
+export interface ChangeFlags extends GlobalFlags {
   readonly dryRun?: boolean;
   readonly timeout?: number;
   readonly wait?: boolean;
+}
+
+export interface PlanFlags extends ChangeFlags {
   readonly yes?: boolean;
 }
 

@@ -33,7 +33,7 @@ import { CliError, EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { MirrorClient } from "../../mirror/mirror-client.ts";
 import { openClient } from "../../open-client.ts";
-import type { Output } from "../../output/output.ts";
+import type { Output, Terminal } from "../../output/output.ts";
 import { Progress } from "../../rows/progress.ts";
 import { RETRY_OPTIONS, ROW_TIMEOUT_MS } from "../../rows/row-client.ts";
 import { openSink } from "../../rows/sink.ts";
@@ -94,7 +94,7 @@ backup in the same directory as the earlier ones: a restore needs them all.`;
 async function create(
   path: string,
   flags: CreateFlags,
-  { output, shell }: { readonly output: Output; readonly shell: Shell },
+  { output, shell }: Terminal,
 ): Promise<number> {
   const { signal } = shell;
   const endpoints = endpointsOf(flags);

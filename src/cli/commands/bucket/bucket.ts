@@ -15,12 +15,18 @@ import { PLAN_CONTINUES, sentChange, withConsequence } from "../../interrupted-c
 import { openClient } from "../../open-client.ts";
 import { printPlan } from "../../plan/show.ts";
 import { explicitTimeout } from "../../settings/apply.ts";
-import { endpointsOf, type GlobalFlags } from "../../settings/global-flags.ts";
+import { endpointsOf } from "../../settings/global-flags.ts";
 import { addTimeout, CHANGE_MS_MAX, flagParser } from "../../key-options.ts";
 import type { Output } from "../../output/output.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
-import { waitForPlan, makePlan, warnOfLowerN, type PlanContext } from "../../plan/make.ts";
+import {
+  waitForPlan,
+  makePlan,
+  warnOfLowerN,
+  type PlanContext,
+  type ChangeFlags,
+} from "../../plan/make.ts";
 import { addBucketRestore, type NamedBucket } from "./bucket-restore.ts";
 import { usageCaveats, usageCells } from "../../../health/usage-text.ts";
 import { quotaColumn, USAGE_HEAD, usageIfAvailable } from "../../status/usage.ts";
@@ -32,11 +38,7 @@ import { warnOfGrants } from "../../users/bucket-grants.ts";
 type Name = keyof typeof PROPERTIES;
 const NAMES = Object.keys(PROPERTIES) as readonly Name[];
 
-interface BucketFlags extends GlobalFlags, Partial<Record<Name, string>> {
-  readonly timeout?: number;
-  readonly dryRun?: boolean;
-  readonly wait?: boolean;
-}
+type BucketFlags = ChangeFlags & Partial<Record<Name, string>>;
 
 export function addBucketCommands(program: KvCommand, shell: Shell): void {
   const group = program

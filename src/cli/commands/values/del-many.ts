@@ -7,11 +7,10 @@ import { CliError, EXIT, exitCodeOf } from "../../exit-code.ts";
 import { keyOf, type WriteFlags } from "../../key-options.ts";
 import { openClient } from "../../open-client.ts";
 import { keyName } from "../../output/json-bytes.ts";
-import type { Output } from "../../output/output.ts";
+import type { Output, Terminal } from "../../output/output.ts";
 import { Progress } from "../../rows/progress.ts";
 import { RETRY_OPTIONS, ROW_TIMEOUT_MS } from "../../rows/row-client.ts";
 import { bulkTimeout } from "../../settings/apply.ts";
-import type { Shell } from "../../shell.ts";
 
 export interface DelFlags extends WriteFlags {
   readonly prefix?: string;
@@ -27,10 +26,7 @@ export interface DelFlags extends WriteFlags {
 type Selection = Readonly<Record<"prefix" | "start" | "end", Uint8Array | undefined>>;
 
 /** `kv del` with `--prefix`, `--start`, `--end` or `--all`. */
-export async function deleteMany(
-  command: Command,
-  { output, shell }: { readonly output: Output; readonly shell: Shell },
-): Promise<number> {
+export async function deleteMany(command: Command, { output, shell }: Terminal): Promise<number> {
   const flags = command.optsWithGlobals<DelFlags>();
   const { bucket, all, dryRun = false, includeLeases, r, w, durability } = flags;
   const selection = selectionOf(command);
