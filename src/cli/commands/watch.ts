@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../client/calls/call-options.ts";
-import { contentsOf, type ReadResult } from "../../client/responses/reading.ts";
+import { contentsOf, type ReadResult, isSame } from "../../client/responses/reading.ts";
 import { CliError, EXIT, isTransient } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
 import { keyFields, keyName } from "../output/json-bytes.ts";
@@ -113,11 +113,6 @@ async function* withRetries(
     }
     await sleep(PAUSE_MS, undefined, { signal });
   }
-}
-
-function isSame(one: ReadResult, other: ReadResult): boolean {
-  if (one.kind === "absent" || other.kind === "absent") return one.kind === other.kind;
-  return one.etag === other.etag;
 }
 
 async function print(reading: ReadResult, name: string, output: Output): Promise<void> {

@@ -152,6 +152,11 @@ export function etagOf({ etag }: Found | Conflict): string {
   throw new KvError("answer-invalid", detail);
 }
 
+export function isSame(seen: ReadResult, now: ReadResult): boolean {
+  if (seen.kind === "absent" || now.kind === "absent") return seen.kind === now.kind;
+  return seen.etag === now.etag;
+}
+
 /** The key's values: none, one, or several siblings. */
 export function contentsOf(reading: ReadResult): readonly (Found | Sibling)[] {
   switch (reading.kind) {

@@ -1,5 +1,5 @@
 import { expiriesUntil, expiryKey, recordOfExpiry } from "../../../core/changes/log-key.ts";
-import { latin1Text } from "../../../core/encoding/bytes.ts";
+import { latin1Text, EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import { timestampOfMs } from "../../../core/hlc.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
@@ -112,7 +112,7 @@ export class Expiries {
         const reported = found.filter(({ expiresAt }) => expiresAt <= loggedUpToMs);
         const writes = found.map(({ key, expiresAt }) => ({
           key: expiryKey(expiresAt, key),
-          value: NO_VALUE,
+          value: EMPTY_BYTES,
         }));
         const loggedAgain = reported.map(({ key }) => key);
         if (writes.length > 0) await commits.put({ kind: "expiry", expired: loggedAgain, writes });
@@ -146,8 +146,6 @@ function mayHaveExpired(stored: StoredMetadata | undefined, nowMs: number): bool
 function loggedUpToWrite(nowMs: number): StorageWrite {
   return { key: LOGGED_UP_TO_KEY, value: encodeMeta(LOGGED_UP_TO_KEY, nowMs) };
 }
-
-const NO_VALUE = new Uint8Array();
 
 interface Expiry {
   readonly key: RecordKey;

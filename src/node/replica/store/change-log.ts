@@ -1,7 +1,7 @@
 import { assert } from "../../../core/assert.ts";
 import { changeKey, changeValue, expiryKey, mirroredName } from "../../../core/changes/log-key.ts";
 import { LogMarks, type LogMark } from "../../../core/changes/log-marks.ts";
-import { latin1Text } from "../../../core/encoding/bytes.ts";
+import { latin1Text, EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../../core/hlc.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
@@ -362,7 +362,6 @@ function wasNeverWritten(record: KvRecord): boolean {
   return record.mode === "strong" && !record.hasValue;
 }
 
-const NO_VALUE = new Uint8Array();
 const NO_EXPIRIES: readonly StorageWrite[] = [];
 
 /** The entries of the expiry index for a record, through which subscribers learn when its values expire. */
@@ -371,7 +370,7 @@ function expiriesOf(key: RecordKey, record: KvRecord): readonly StorageWrite[] {
   return record.versions.flatMap(({ content, expiresAt }) =>
     content === undefined || expiresAt === undefined
       ? []
-      : [{ key: expiryKey(expiresAt, key), value: NO_VALUE, replacedBytes: 0 }],
+      : [{ key: expiryKey(expiresAt, key), value: EMPTY_BYTES, replacedBytes: 0 }],
   );
 }
 

@@ -3,7 +3,7 @@
 // An attempt ends as "written", "failed", "unmet" (its condition) or "in-doubt" (unknown outcome).
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { ReadResult } from "../../../../src/client/responses/reading.ts";
+import { type ReadResult, isSame } from "../../../../src/client/responses/reading.ts";
 import { decodeText } from "../../../../src/pages/console/keys/value/content/charset.ts";
 import { textDraft } from "../../../../src/pages/console/keys/write/draft.ts";
 import {
@@ -11,7 +11,7 @@ import {
   latestExpiry,
   ttlSecondsOf,
 } from "../../../../src/pages/console/keys/write/expiry/expiry.ts";
-import { guardOf, isSame } from "../../../../src/pages/console/keys/write/guard.ts";
+import { guardOf } from "../../../../src/pages/console/keys/write/guard.ts";
 import {
   WriteConflict,
   Write,

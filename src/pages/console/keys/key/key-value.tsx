@@ -1,11 +1,10 @@
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import type { Absent, ReadResult } from "../../../../client/responses/reading.ts";
+import { type Absent, type ReadResult, isSame } from "../../../../client/responses/reading.ts";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
 import type { ByteText } from "../names/byte-text.ts";
 import { Failed } from "../failed.tsx";
 import { Siblings } from "../siblings/siblings.tsx";
-import { isSame } from "../write/guard.ts";
 import type { AboutValue, Action } from "../value/about-value.ts";
 import { SingleValue } from "./single-value.tsx";
 import { useReading } from "../value/use-reading.ts";

@@ -15,8 +15,3 @@ export function guardOf(mode: string, seen: ReadResult): Readonly<Record<string,
   }
   return mode === "siblings" && seen.context !== undefined ? { "KV-Context": seen.context } : {};
 }
-
-export function isSame(seen: ReadResult, now: ReadResult): boolean {
-  if (seen.kind === "absent" || now.kind === "absent") return seen.kind === now.kind;
-  return seen.etag === now.etag;
-}

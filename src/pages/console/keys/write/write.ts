@@ -1,6 +1,6 @@
-import type { ReadResult } from "../../../../client/responses/reading.ts";
+import { type ReadResult, isSame } from "../../../../client/responses/reading.ts";
 import type { ByteText } from "../names/byte-text.ts";
-import { guardOf, isSame } from "./guard.ts";
+import { guardOf } from "./guard.ts";
 
 /** A value as it will be stored. */
 export interface Content {
