@@ -1,6 +1,5 @@
 import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX } from "../core/limits/batch-limits.ts";
 import { base64, base64url, utf8, utf8Text } from "../core/encoding/bytes.ts";
-import type { Durability } from "../core/buckets/bucket.ts";
 import { KvError } from "../core/errors.ts";
 import { parseBucketName, parseKey, parseWriteId } from "../core/ids.ts";
 import { fieldsOf } from "../core/encoding/json-fields.ts";
@@ -38,7 +37,9 @@ import {
   EXPIRES_BY,
   RESTORE_START,
   UNLESS_LEASE,
+  type DeleteOptions,
   type IncrementOptions,
+  type PutOptions,
   type QuorumChoice,
   type RequestOptions,
   type TouchOptions,
@@ -56,44 +57,11 @@ interface Keyed {
   readonly bucket?: string | undefined;
 }
 
-interface Writing extends Keyed {
-  /** @internal */
-  readonly [RESTORE_START]?: number | undefined;
-  /** @internal */
-  readonly [UNLESS_LEASE]?: boolean | undefined;
-  readonly w?: QuorumChoice | undefined;
-  readonly durability?: Durability | undefined;
-  /** The idempotency key: writes with the same id and content count as one write. Generated if omitted. */
-  readonly writeId?: string | undefined;
-  /** Set this if an earlier batch or call with this `writeId` may have reached a node. See `DeleteOptions.isRetry`. */
-  readonly isRetry?: boolean | undefined;
-  /** @deprecated Use `isRetry`. */
-  readonly repeats?: boolean | undefined;
-  /** The causal context from an earlier response for this key. The write supersedes exactly the versions seen there. */
-  readonly context?: string | undefined;
-  /** As in `put`: write only if the key's current version has this ETag. Mode `strong` only. */
-  readonly ifMatch?: string | undefined;
-}
-
 /** One of up to 256 operations in a batch. `BatchOperation<Value>` also accepts values that are stored as JSON. */
 export type BatchOperation<V extends Value = string | Uint8Array> =
   | ({ readonly op: "get"; readonly r?: QuorumChoice | undefined } & Keyed)
-  | ({ readonly op: "delete" } & Writing)
-  | ({
-      readonly op: "put";
-      readonly value: V;
-      /** @internal */
-      readonly [EXPIRES_BY]?: number | undefined;
-      readonly contentType?: string | undefined;
-      readonly contentEncoding?: string | undefined;
-      readonly ttlSeconds?: number | undefined;
-      /** Keep the key's expiry, so that `ttlSeconds` applies only to a new key. Mode `strong` only, since 0.9.0. */
-      readonly keepTtl?: boolean | undefined;
-      /** Write only if the key has no value. Mode `strong` only. */
-      readonly ifAbsent?: boolean | undefined;
-      /** As in `put`: the TTL is an exclusive lease. Nodes before 0.8.0 reject the operation. */
-      readonly lease?: boolean | undefined;
-    } & Writing);
+  | ({ readonly op: "delete" } & Keyed & Omit<DeleteOptions, OfWholeBatch>)
+  | ({ readonly op: "put"; readonly value: V } & Keyed & Omit<PutOptions, OfWholeBatch | "wait">);
 
 type OfWholeBatch = keyof RequestOptions | "session";
 

@@ -1,8 +1,7 @@
 import { useState } from "preact/hooks";
-import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import type { Conflict } from "../../../../client/responses/reading.ts";
 import { Notice } from "../../../parts/notice.tsx";
-import type { ByteText } from "../names/byte-text.ts";
+import type { KeyChangeProps } from "../write/key-update.ts";
 import { EditText } from "../write/edit-text.tsx";
 import { merged } from "./merge.ts";
 import type { DroppedValue } from "./merge-json.ts";
@@ -10,11 +9,8 @@ import { seenOf } from "./seen-texts.ts";
 
 const DROPPED_SHOWN_MAX = 500;
 
-interface MergeValuesProps {
-  readonly bucket: Bucket;
-  readonly keyName: ByteText;
+interface MergeValuesProps extends KeyChangeProps {
   readonly conflict: Conflict;
-  readonly onDone: () => void;
   readonly onCancel: () => void;
 }
 

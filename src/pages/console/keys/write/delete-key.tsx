@@ -1,16 +1,12 @@
 import { useMemo } from "preact/hooks";
-import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import type { ReadResult } from "../../../../client/responses/reading.ts";
 import { Dialog } from "../../../parts/dialog.tsx";
-import type { ByteText } from "../names/byte-text.ts";
+import type { KeyChangeProps } from "./key-update.ts";
 import { labelOf } from "../names/label.ts";
 import { sendFromDialog, startWrite } from "./start-write.ts";
 
-interface DeleteKeyProps {
-  readonly bucket: Bucket;
-  readonly keyName: ByteText;
+interface DeleteKeyProps extends KeyChangeProps {
   readonly seen: ReadResult;
-  readonly onDone: () => void;
   readonly onClose: () => void;
 }
 

@@ -1,7 +1,6 @@
 import { useState } from "preact/hooks";
-import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { contentsOf, type Conflict, type Found } from "../../../../client/responses/reading.ts";
-import type { ByteText } from "../names/byte-text.ts";
+import type { KeyChangeProps } from "./key-update.ts";
 import { formattedJson, jsonProblem } from "../value/content/json-parts.ts";
 import { ContentTypeField } from "./content-type-field.tsx";
 import { textDraft } from "./draft.ts";
@@ -10,15 +9,12 @@ import { TextField } from "./text-field.tsx";
 import { useWrite } from "./use-write.ts";
 import { ValueForm } from "./value-form.tsx";
 
-interface EditTextProps {
-  readonly bucket: Bucket;
-  readonly keyName: ByteText;
+interface EditTextProps extends KeyChangeProps {
   readonly seen: Found | Conflict;
   readonly text: Editable;
   readonly label?: string;
   /** The label of the submit button. */
   readonly action?: string;
-  readonly onDone: () => void;
   readonly onCancel: () => void;
 }
 

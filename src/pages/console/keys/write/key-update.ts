@@ -5,11 +5,15 @@ import { kindOf, newWriteId } from "./start-write.ts";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import type { Found } from "../../../../client/responses/reading.ts";
 
-export interface UpdateDialogProps {
+/** The props of every form and dialog that changes a key. */
+export interface KeyChangeProps {
   readonly bucket: Bucket;
   readonly keyName: ByteText;
-  readonly seen: Found;
   readonly onDone: () => void;
+}
+
+export interface UpdateDialogProps extends KeyChangeProps {
+  readonly seen: Found;
   readonly onClose: () => void;
 }
 

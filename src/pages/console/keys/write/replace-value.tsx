@@ -1,15 +1,11 @@
-import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import type { ReadResult } from "../../../../client/responses/reading.ts";
-import type { ByteText } from "../names/byte-text.ts";
+import type { KeyChangeProps } from "./key-update.ts";
 import { useWrite } from "./use-write.ts";
 import { ValueForm } from "./value-form.tsx";
 import { useValueSource } from "./value-source.tsx";
 
-interface ReplaceValueProps {
-  readonly bucket: Bucket;
-  readonly keyName: ByteText;
+interface ReplaceValueProps extends KeyChangeProps {
   readonly seen: ReadResult;
-  readonly onDone: () => void;
   readonly onCancel: () => void;
 }
 
