@@ -198,14 +198,18 @@ export class KvClient implements AsyncDisposable {
   }
 
   /** Reads a key. The result's `kind` is `value`, `absent`, or `siblings` (concurrent values for you to merge). */
-  async get(key: string | Uint8Array, options: GetOptions = {}): Promise<ReadResult> {
+  get(key: string | Uint8Array, options: GetOptions = {}): Promise<ReadResult> {
+    return this.#requests.inTurn("get", this.#get, key, options, undefined);
+  }
+
+  readonly #get = async (key: string | Uint8Array, options: GetOptions): Promise<ReadResult> => {
     const subject = subjectOf("get", key, options);
     try {
       return (await this.#requests.get(key, options)).value;
     } catch (error) {
       throw this.#failures.named(error, subject);
     }
-  }
+  };
 
   /**
    * Yields the key's current state, and again after each change, until you leave the loop. Of several changes in quick
@@ -246,11 +250,11 @@ export class KvClient implements AsyncDisposable {
   }
 
   /** Writes a key. The value is copied at the call, and each chunk of a stream when it is yielded. */
-  async put(
-    key: string | Uint8Array,
-    value: Value,
-    options: PutOptions = {},
-  ): Promise<WriteResult> {
+  put(key: string | Uint8Array, value: Value, options: PutOptions = {}): Promise<WriteResult> {
+    return this.#requests.inTurn("put", this.#put, key, options, value);
+  }
+
+  readonly #put = async (key: string | Uint8Array, options: PutOptions, value: Value) => {
     const subject = subjectOf("put", key, options);
     try {
       checkOptions(options, INCREMENT_ONLY);
@@ -260,10 +264,14 @@ export class KvClient implements AsyncDisposable {
     } catch (error) {
       throw this.#failures.named(error, subject);
     }
-  }
+  };
 
   /** Deletes a key by writing a tombstone. Also succeeds if the key is absent; in mode `strong`, see `removed`. */
-  async delete(key: string | Uint8Array, options: DeleteOptions = {}): Promise<WriteResult> {
+  delete(key: string | Uint8Array, options: DeleteOptions = {}): Promise<WriteResult> {
+    return this.#requests.inTurn("delete", this.#delete, key, options, undefined);
+  }
+
+  readonly #delete = async (key: string | Uint8Array, options: DeleteOptions) => {
     const subject = subjectOf("delete", key, options);
     try {
       checkOptions(options, UNFIT_FOR_DELETE);
@@ -272,7 +280,7 @@ export class KvClient implements AsyncDisposable {
     } catch (error) {
       throw this.#failures.named(error, subject);
     }
-  }
+  };
 
   /**
    * Deletes all keys with a prefix, or those of them from `start` to below `end`, except held leases. It is not atomic:

@@ -1,5 +1,5 @@
 import { DEFAULT_BUCKET } from "../core/buckets/bucket.ts";
-import { excerpt, KvError } from "../core/errors.ts";
+import { excerpt, KvError, type ErrorData } from "../core/errors.ts";
 import { copyOfKey, isTextOrBytes } from "./arguments.ts";
 import { SHARED_START, type CallOptions } from "./calls/call-options.ts";
 import { percentText } from "./calls/target.ts";
@@ -42,7 +42,11 @@ export class Failures {
    * Call it in the method that the application awaits. The result is a new error, because several calls may share one,
    * and because only an error that is created there has the application's frames in its stack.
    */
-  named(error: unknown, { operation, bucket, key, signal, isStep }: Subject): unknown {
+  named(
+    error: unknown,
+    { operation, bucket, key, signal, isStep }: Subject,
+    more?: ErrorData,
+  ): unknown {
     if (!(error instanceof KvError) || error === signal?.reason || this.#named.has(error))
       return error;
     if (isStep === true) return error;
@@ -53,6 +57,7 @@ export class Failures {
       this.#plainErrors ? message : `${operation}${place}: ${message}`,
       {
         ...data,
+        ...more,
         ...(bucket !== undefined && { bucket }),
         ...(key !== undefined && this.#keysInErrors && { key }),
       },

@@ -1,8 +1,11 @@
-import { parseWriteId } from "../core/ids.ts";
+import type { KvError } from "../core/errors.ts";
+import { parseKey, parseWriteId } from "../core/ids.ts";
 import { isStillHeld } from "../core/version/strong/condition.ts";
-import { checkOptions, spreadable } from "./arguments.ts";
+import { checkOptions, copyOfKey, spreadable } from "./arguments.ts";
 import { batchableRead, batchableWrite } from "./calls/batchable.ts";
 import {
+  isRetryOf,
+  POSTPONED,
   SHARED_START,
   type DeleteOptions,
   type GetOptions,
@@ -12,17 +15,20 @@ import {
   type TouchOptions,
 } from "./calls/call-options.ts";
 import { isStream, streamBytes, type Value } from "./calls/content.ts";
-import { copyOfBytes } from "./calls/copies.ts";
+import { copyOfBytes, copyOfValue } from "./calls/copies.ts";
 import { incrementCall } from "./calls/increment-call.ts";
 import type { IncrementHistory } from "./calls/increment-history.ts";
-import { targetOf } from "./calls/target.ts";
+import { keyBytes, targetOf } from "./calls/target.ts";
 import { touchCall, type TouchResponse } from "./calls/touch-call.ts";
 import { deleteCall, putCall, type WriteCall, type Writing } from "./calls/write-call.ts";
+import { subjectOf, type Failures } from "./failures.ts";
 import type { ClientLimits, ClientModules } from "./options.ts";
 import { interpretReading, type ReadResult } from "./responses/reading.ts";
 import { interpretTimedReading } from "./updating/keep-ttl.ts";
 import type { WriteResult } from "./responses/results.ts";
+import { activeTraceHeaders } from "./sending/active-trace.ts";
 import type { Call, Performed } from "./sending/call.ts";
+import { SMALL_BYTES_MAX } from "./sending/call-queue.ts";
 import type { CallRunner, ReadBody } from "./sending/call-runner.ts";
 
 /** How long one request of a put with `wait` waits. It also limits how long a node that hangs delays its waiters. */
@@ -36,6 +42,7 @@ type Key = string | Uint8Array;
 
 interface Modules extends Pick<ClientModules, "now" | "mintWriteId"> {
   readonly runner: CallRunner;
+  readonly failures: Failures;
   readonly increments: IncrementHistory;
 }
 
@@ -54,6 +61,27 @@ export class Requests {
     this.#runner = modules.runner;
   }
 
+  /** Calls `start` at once or, if the queue is long, with copies of the arguments when their turn has come. */
+  inTurn<Options extends PutOptions, V extends Value | undefined, T>(
+    operation: "get" | "put" | "delete",
+    start: (key: Key, options: Options, value: V) => Promise<T>,
+    key: Key,
+    options: Options,
+    value: V,
+  ): Promise<T> {
+    const queue = this.#runner.backloggedQueue();
+    const copies = queue && copiesForBacklog(key, options, value);
+    if (queue === undefined || copies === undefined) return start(key, options, value);
+    if (queue.isFull())
+      return Promise.reject(this.#refusal(queue.fullError, operation, key, options));
+    // Reassigned, because the callback retains these variables in any case.
+    ({ key, options, value } = copies as { key: Key; options: Options; value: V });
+    const trace = activeTraceHeaders();
+    return queue
+      .postpone(options.timeoutMs ?? this.#limits.timeoutMs, options.signal)
+      .then((since) => start(key, { ...options, [POSTPONED]: { since, trace } }, value));
+  }
+
   get(key: Key, options: GetOptions): Promise<Performed<ReadResult>> {
     const { bucket, r, version } = options;
     const target = targetOf(key, bucket, { r, version });
@@ -68,6 +96,7 @@ export class Requests {
       timeoutMs,
       signal: options.signal,
       sharedStart: options[SHARED_START],
+      postponed: options[POSTPONED],
       session: options.session,
       batchable: this.#limits.autoBatch ? batchableRead(key, options, timeoutMs) : undefined,
       interpret: options[SHARED_START] === undefined ? interpretReading : interpretTimedReading,
@@ -129,10 +158,35 @@ export class Requests {
     });
   }
 
+  /** The error that the call would get from the queue. Preparing calls just to refuse them would stall the others. */
+  #refusal(error: KvError, operation: string, key: Key, options: PutOptions): unknown {
+    const outcome = isRetryOf(options) === true ? "unknown" : "not-applied";
+    const writeId = options.writeId ?? this.#modules.mintWriteId();
+    const more = operation === "get" ? undefined : ({ writeId, outcome } as const);
+    return this.#modules.failures.named(error, subjectOf(operation, key, options), more);
+  }
+
   /** With the option `autoBatch`, the write may share one batch request with other calls. */
   #performBatchable(key: Key, options: PutOptions, call: WriteCall) {
     const batchable = this.#limits.autoBatch ? batchableWrite(key, options, call) : undefined;
     return this.#runner.performOnKey(Object.assign(call, { batchable }));
+  }
+}
+
+/** @returns undefined if the call must start now: it has a place in another order, is large, or fails at once */
+function copiesForBacklog(key: Key, options: PutOptions, value: Value | undefined) {
+  try {
+    checkOptions(options);
+    parseKey(keyBytes(key));
+    const { session, signal, wait, contentType, [SHARED_START]: sharedStart } = options;
+    if (session || sharedStart || wait || signal?.aborted || isStream(value)) return undefined;
+    const copy = value === undefined ? undefined : copyOfValue(value, contentType);
+    if (copy && (copy.value as string | Uint8Array).length > SMALL_BYTES_MAX) return undefined;
+    const own = { ...spreadable(options) };
+    if (copy?.contentType !== undefined) own.contentType = copy.contentType;
+    return { key: copyOfKey(key), options: own, value: copy?.value };
+  } catch {
+    return undefined;
   }
 }
 

@@ -3,6 +3,7 @@ import type { Call } from "../sending/call.ts";
 import {
   isRetryOf,
   EXPIRES_BY,
+  POSTPONED,
   RESTORE_START,
   SHARED_START,
   UNLESS_LEASE,
@@ -75,6 +76,7 @@ export function writeCall(
     timeoutMs,
     signal,
     sharedStart: options[SHARED_START],
+    postponed: options[POSTPONED],
     session,
     interpret: interpretWrite,
   };

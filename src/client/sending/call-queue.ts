@@ -1,4 +1,6 @@
+import { KvError } from "../../core/errors.ts";
 import type { Refusal } from "../responses/response.ts";
+import { Backlog } from "./backlog.ts";
 import type { Call } from "./call.ts";
 import { CallGroups } from "./call-groups.ts";
 import type { Endpoint, EndpointSet } from "../endpoints/endpoints.ts";
@@ -13,7 +15,9 @@ import { HeldCalls, type HoldLimits } from "./held-calls.ts";
  * Larger requests have their own queue, so that small ones can overtake them. Only they count towards the bytes in
  * flight; otherwise a steady stream of small requests would starve a large one.
  */
-const SMALL_BYTES_MAX = 64 * 1024;
+export const SMALL_BYTES_MAX = 64 * 1024;
+/** This many small calls are kept ready to be sent, which fills several batches. Later ones may join the backlog. */
+const READY_CALLS = 1_024;
 /** Minimum interval between sweeps for timed-out calls, because each sweep visits every queued call. */
 const SWEEP_MS_MIN = 10;
 /**
@@ -119,6 +123,8 @@ interface Load {
  * Calls that may be coalesced are admitted at the end of the tick, and take the waiting calls of their group along.
  */
 export class CallQueue {
+  /** What the errors of refused calls are made from. Creating it for each would cost another stack trace. */
+  readonly fullError: KvError;
   readonly #endpoints: EndpointSet;
   readonly #router: Router;
   readonly #outage: Outage;
@@ -128,13 +134,18 @@ export class CallQueue {
   readonly #large = new Lane();
   /** The queue that is served next. */
   #next = this.#small;
+  /** The waiting calls, without those in the backlog. */
   #count = 0;
+  #largeCount = 0;
+  /** How many small calls have ever begun to wait. */
+  #arrivals = 0;
+  readonly #backlog = new Backlog(() => this.#refill());
   readonly #groups = new CallGroups<Waiting>();
   readonly #held = new HeldCalls<Waiting>((calls) => {
     for (const waiting of calls) if (!waiting.isOver) this.#enqueue(waiting);
   });
-  /** While admission is deferred: the shortest remaining timeout of the calls that have arrived since. */
-  #deferredTimeoutMs: number | undefined;
+  /** While admission is deferred: the earliest timeout of the calls that have arrived since. */
+  #deferredEnd: number | undefined;
   #callsInFlight = 0;
   readonly #bySignal = new SignalGroups<Waiting>((waiting, reason) => {
     this.#leave(waiting);
@@ -151,6 +162,8 @@ export class CallQueue {
     { waitingMax }: { readonly waitingMax: number },
     { endpoints, router, outage, now }: QueueModules,
   ) {
+    const detail = `${waitingMax} calls are waiting in this client (waitingMax): await some before you make more`;
+    this.fullError = new KvError("overloaded", detail);
     this.#waitingMax = waitingMax;
     this.#endpoints = endpoints;
     this.#router = router;
@@ -169,12 +182,7 @@ export class CallQueue {
    */
   take<T>(call: Call<T>, { tried, begunAt }: QueueRequest): Promise<Admission<T>> {
     const hasBegun = begunAt !== undefined;
-    if (this.#count >= this.#waitingMax && !hasBegun) {
-      // Only calls that lack capacity count, not those that wait for the end of the tick or for a fuller batch.
-      this.#held.releaseAll();
-      this.#admit();
-      if (this.#count >= this.#waitingMax) return Promise.resolve("too-many");
-    }
+    if (!hasBegun && !call.postponed && this.isFull()) return Promise.resolve("too-many");
     const admission = new Promise<Admission<unknown>>((resolve, reject) => {
       const size = call.bytes ?? call.body?.length ?? 0;
       const bytes = size > SMALL_BYTES_MAX ? size : 0;
@@ -188,7 +196,7 @@ export class CallQueue {
         bytes,
         group,
         isForProposer: proposer !== undefined,
-        since: this.#now(),
+        since: call.postponed?.since ?? this.#now(),
         resolve,
         reject,
         isQueued: false,
@@ -199,9 +207,56 @@ export class CallQueue {
     return admission as Promise<Admission<T>>;
   }
 
+  isFull(): boolean {
+    if (this.#count + this.#backlog.size >= this.#waitingMax) this.#flush();
+    return this.#count + this.#backlog.size >= this.#waitingMax;
+  }
+
+  /** Whether a new call should {@link postpone} its start. */
+  isBacklogged(): boolean {
+    if (this.#backlog.size === 0 && this.#smallCount >= READY_CALLS) this.#flush();
+    return this.#backlog.size > 0 || this.#smallCount >= READY_CALLS;
+  }
+
+  /** Waits in the backlog. @returns the time from which the call counts as queued */
+  postpone(timeoutMs: number, signal: AbortSignal | undefined): Promise<number> {
+    const { turn, since, size } = this.#backlog.add(timeoutMs, signal, this.#now(), this.#arrivals);
+    this.#arrivals += 1;
+    if (size === 1) this.#scheduleSweep(since + timeoutMs);
+    this.#refill();
+    return turn;
+  }
+
+  /** Resolves when the calls that are now in the backlog have started. */
+  backlogStarted(): Promise<unknown> {
+    return Promise.all(this.#backlog.cohorts.map(({ turn }) => turn));
+  }
+
   /** Admits the calls that an outage has held back. */
   resume(): void {
     this.#admit();
+  }
+
+  get #smallCount(): number {
+    return this.#count - this.#largeCount;
+  }
+
+  /** Leaves only the calls that lack capacity, not those that wait for the end of the tick or for a fuller batch. */
+  #flush(): void {
+    this.#held.releaseAll();
+    this.#admit();
+  }
+
+  /** Calls that have arrived after a cohort do not delay it, or those that cannot be postponed could starve it. */
+  #refill(): void {
+    const { first, size } = this.#backlog;
+    if (first !== undefined) {
+      const ahead = this.#smallCount + size - (this.#arrivals - first.position);
+      if (ahead < READY_CALLS) this.#backlog.release(first);
+    } else if (this.#count === 0 && this.#sweep !== undefined) {
+      clearTimeout(this.#sweep.timer);
+      this.#sweep = undefined;
+    }
   }
 
   /** A few calls are cheaper in one batch, although its coordinator forwards most of them. */
@@ -216,6 +271,8 @@ export class CallQueue {
   #enter(waiting: Waiting): void {
     const { signal } = waiting.call;
     this.#count += 1;
+    if (waiting.bytes > 0) this.#largeCount += 1;
+    else if (waiting.call.postponed === undefined) this.#arrivals += 1;
     const { group, isForProposer } = waiting;
     const mayHold = isForProposer || this.#count + this.#callsInFlight >= HOLD_CALLS_MIN;
     if (group === undefined || !mayHold || !this.#held.hold(group, waiting)) this.#enqueue(waiting);
@@ -226,27 +283,25 @@ export class CallQueue {
     (waiting.bytes > 0 ? this.#large : this.#small).push(waiting);
     this.#groups.add(waiting);
     waiting.isQueued = true;
-    if (waiting.group !== undefined || this.#deferredTimeoutMs !== undefined)
-      return this.#defer(
-        waiting.call.timeoutMs - (waiting.since - (waiting.begunAt ?? waiting.since)),
-      );
+    const end = this.#endOf(waiting, waiting.call.timeoutMs);
+    if (waiting.group !== undefined || this.#deferredEnd !== undefined) return this.#defer(end);
     this.#admit();
-    if (!waiting.isOver) this.#scheduleSweep(this.#endOf(waiting));
+    if (!waiting.isOver) this.#scheduleSweep(end);
   }
 
-  #defer(timeoutMs: number): void {
-    if (this.#deferredTimeoutMs === undefined) {
+  #defer(end: number): void {
+    if (this.#deferredEnd === undefined) {
       if (this.#callsInFlight < BUSY_CALLS) nextTick(this.#admitDeferred);
       else setImmediate(this.#admitDeferred);
     }
-    this.#deferredTimeoutMs = Math.min(this.#deferredTimeoutMs ?? Infinity, timeoutMs);
+    this.#deferredEnd = Math.min(this.#deferredEnd ?? Infinity, end);
   }
 
   readonly #admitDeferred = (): void => {
-    const timeoutMs = this.#deferredTimeoutMs ?? 0;
-    this.#deferredTimeoutMs = undefined;
+    const end = this.#deferredEnd ?? 0;
+    this.#deferredEnd = undefined;
     this.#admit();
-    if (this.#count > 0) this.#scheduleSweep(this.#now() + timeoutMs);
+    if (this.#count > 0) this.#scheduleSweep(end);
   };
 
   #begin(): number {
@@ -276,7 +331,7 @@ export class CallQueue {
         if (bytes > 0) endpoint.bytes.observe(bytes, sample);
       }
     }
-    if (this.#deferredTimeoutMs === undefined) this.#admit();
+    if (this.#deferredEnd === undefined) this.#admit();
   }
 
   /** Admits calls while there is capacity, alternating between small and large ones. */
@@ -326,17 +381,19 @@ export class CallQueue {
   #leave(waiting: Waiting): void {
     waiting.isOver = true;
     this.#count -= 1;
+    if (waiting.bytes > 0) this.#largeCount -= 1;
     if (waiting.isQueued) this.#groups.remove(waiting);
     const { signal } = waiting.call;
     if (signal !== undefined) this.#bySignal.delete(signal, waiting);
-    if (this.#count > 0 || this.#sweep === undefined) return;
-    clearTimeout(this.#sweep.timer);
-    this.#sweep = undefined;
+    this.#refill();
   }
 
   /** When the call times out. Until its first request is sent, every response from an endpoint postpones that. */
-  #endOf({ since, begunAt, call }: Waiting): number {
-    return (begunAt ?? Math.max(since, this.#silentSince ?? this.#now())) + call.timeoutMs;
+  #endOf(
+    { since, begunAt }: { since: number; begunAt?: number | undefined },
+    timeoutMs: number,
+  ): number {
+    return (begunAt ?? Math.max(since, this.#silentSince ?? this.#now())) + timeoutMs;
   }
 
   #scheduleSweep(at: number): void {
@@ -354,7 +411,7 @@ export class CallQueue {
     const now = this.#now();
     let next = Infinity;
     for (const waiting of [...this.#small, ...this.#large]) {
-      const end = this.#endOf(waiting);
+      const end = this.#endOf(waiting, waiting.call.timeoutMs);
       if (end > now) {
         next = Math.min(next, end);
         continue;
@@ -362,7 +419,12 @@ export class CallQueue {
       this.#leave(waiting);
       waiting.resolve("silence");
     }
-    if (this.#count > 0) this.#scheduleSweep(next);
+    for (const cohort of this.#backlog.cohorts) {
+      const end = this.#endOf(cohort, cohort.timeoutMs);
+      if (end > now) next = Math.min(next, end);
+      else this.#backlog.release(cohort);
+    }
+    if (this.#count + this.#backlog.size > 0) this.#scheduleSweep(next);
   }
 }
 

@@ -94,6 +94,12 @@ export class CallRunner {
     return new KeyQueue(limits, { now: modules.now, respondedAt });
   }
 
+  /** The queue, if a new call should wait in its backlog. Calls that have yet to be ordered or given a site cannot. */
+  backloggedQueue(): CallQueue | undefined {
+    if (this.#isDraining || this.#keys !== undefined || this.#sites !== undefined) return undefined;
+    return this.#callContext.queue.isBacklogged() ? this.#callContext.queue : undefined;
+  }
+
   /** Runs an operation that closing waits for as a whole. Its calls must have a `sharedStart`. */
   operation<T>(run: () => Promise<T>): Promise<T> {
     this.#checkOpen();
@@ -178,6 +184,7 @@ export class CallRunner {
   /** Rejects new operations, and waits for those in progress. The `closing` signal must have aborted. */
   async drain(): Promise<void> {
     this.#isDraining = true;
+    await this.#callContext.queue.backlogStarted();
     if (this.#inFlight > 0) await new Promise<void>((resolve) => this.#onIdle.push(resolve));
   }
 
@@ -204,8 +211,8 @@ export class CallRunner {
     keys: KeyQueue | undefined,
     readBody: ReadBody | undefined,
   ): Promise<Performed<T>> {
-    if (call.sharedStart === undefined) this.#checkOpen();
-    const trace = activeTraceHeaders();
+    if (call.sharedStart === undefined && call.postponed === undefined) this.#checkOpen();
+    const trace = call.postponed === undefined ? activeTraceHeaders() : call.postponed.trace;
     const traced = trace === undefined ? call : withTrace(call, trace);
     if (readBody === undefined) {
       return this.#tracked(inOrder(call, keys, () => this.#send(traced)));

@@ -1,12 +1,19 @@
 import type { KvError } from "../../core/errors.ts";
 import type { HttpResponse, JsonObject, Refusal } from "../responses/response.ts";
 import type { Session } from "../session.ts";
+import type { TraceHeaders } from "./active-trace.ts";
 import type { HttpRequest } from "../endpoints/exchange.ts";
 
 /** The start time that several calls share, so that one timeout covers them all. */
 export interface SharedStart {
   /** When the first request was sent. */
   begunAt: number | undefined;
+}
+
+/** When, and in which span, the application made a call that has waited in the backlog. */
+export interface Postponed {
+  readonly since: number;
+  readonly trace: TraceHeaders | undefined;
 }
 
 /** One client call, which may take several attempts. */
@@ -48,6 +55,8 @@ export interface Call<T> {
   readonly finishesAttempt?: boolean;
   /** Calls with the same start share a deadline, and are queued ahead of calls that have not started. */
   readonly sharedStart?: SharedStart | undefined;
+  /** Present if the client has accepted the call earlier, into its backlog. */
+  readonly postponed?: Postponed | undefined;
   readonly session?: Session | undefined;
   /** Present if the first attempt may share a batch request with other calls. */
   readonly batchable?: Batchable<T> | undefined;

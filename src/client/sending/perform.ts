@@ -104,12 +104,9 @@ function reserve<T>(
 function admissionError<T>(
   reservation: Reservation | AdmissionFailure | "expired",
   call: Call<T>,
-  { limits }: CallContext,
+  { queue }: CallContext,
 ): KvError {
-  if (reservation === "too-many") {
-    const detail = `${limits.waitingMax} calls are waiting in this client (waitingMax): await some before you make more`;
-    return new KvError("overloaded", detail);
-  }
+  if (reservation === "too-many") return new KvError("overloaded", queue.fullError.message);
   const detail =
     reservation === "silence"
       ? `no connection was free, and no endpoint responded for ${call.timeoutMs} ms; nothing was sent`

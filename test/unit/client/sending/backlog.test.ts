@@ -1,0 +1,176 @@
+// Beyond 1,024 queued calls, a `get`, `put` or `delete` waits as its bare arguments. It must behave as any other call.
+import { context, ROOT_CONTEXT, trace } from "@opentelemetry/api";
+import { StackContextManager } from "@opentelemetry/sdk-trace";
+import { expect, onTestFinished, test } from "vitest";
+import { KvClient, Session } from "../../../../src/client/client.ts";
+import { FakeNode, WRITTEN, storesValues } from "../../../support/fakes/fake-node.ts";
+import { manualClock } from "../../../support/manual-clock.ts";
+import { errorOf } from "../support.ts";
+
+const READY = 1_024;
+/** One request at a time, in the order of the queue. */
+const SERIAL = { connectionsMax: 1, autoBatch: false, timeoutMs: 600_000 };
+
+/** Puts one call in flight and makes 1,024 wait, so that the next one joins the backlog. */
+function fill(client: KvClient, options = {}): Promise<PromiseSettledResult<unknown>[]> {
+  const puts = Array.from({ length: READY + 1 }, (_, nth) => client.put(`f${nth}`, "v", options));
+  return Promise.allSettled(puts);
+}
+
+function keysOf({ requests }: FakeNode): readonly string[] {
+  return requests.map(({ path }) =>
+    Buffer.from(path.split("/").at(-1) ?? "", "base64url").toString(),
+  );
+}
+
+test("a long queue prepares only its first calls, and sends all in order, even after close()", async () => {
+  await using node = await FakeNode.open(() => WRITTEN);
+  let prepared = 0;
+  const client = new KvClient(
+    { ...SERIAL, endpoints: node.url },
+    { mintWriteId: () => `w${prepared++}` },
+  );
+  const keys = Array.from({ length: 1_500 }, (_, nth) => `k${nth}`);
+  const puts = Promise.all(keys.map((key) => client.put(key, "v")));
+  await Promise.resolve();
+  expect(prepared).toBe(READY + 1);
+  const closed = client.close();
+  await expect(client.put("late", "v")).rejects.toThrow("closed");
+  await closed;
+  expect(keysOf(node)).toEqual(keys);
+  expect((await puts).length).toBe(keys.length);
+});
+
+test("a postponed call uses its arguments and span as they were at the call", async () => {
+  await using node = await FakeNode.open(storesValues());
+  await using client = new KvClient({ ...SERIAL, endpoints: node.url });
+  context.setGlobalContextManager(new StackContextManager().enable());
+  onTestFinished(() => context.disable());
+  const span = { traceId: "a".repeat(32), spanId: "b".repeat(16), traceFlags: 1 };
+  const [key, bytes, json, options] = [
+    Buffer.from("a"),
+    Buffer.from("1"),
+    { n: 1 },
+    { bucket: "x" },
+  ];
+  void fill(client);
+  const calls = [
+    client.put(key, bytes, options),
+    client.put("b", json),
+    context.with(trace.setSpanContext(ROOT_CONTEXT, span), () => client.get(key, options)),
+    client.delete(key, options),
+  ];
+  key.fill("z");
+  bytes.fill("2");
+  json.n = 2;
+  options.bucket = "y";
+  await Promise.all(calls);
+  const sent = node.requests
+    .slice(-4)
+    .map(({ method, path, body, headers }) =>
+      [method, path, String(body), headers["content-type"], headers["traceparent"]]
+        .join(" ")
+        .trim(),
+    );
+  expect(sent).toEqual([
+    "PUT /v1/kv64/x/YQ 1",
+    'PUT /v1/kv64/default/Yg {"n":1} application/json',
+    `GET /v1/kv64/x/YQ   00-${span.traceId}-${span.spanId}-01`,
+    "DELETE /v1/kv64/x/YQ",
+  ]);
+});
+
+test("the backlog delays no abort or invalid argument, and counts towards waitingMax", async () => {
+  await using node = await FakeNode.open(() => "hang");
+  await using client = new KvClient({ ...SERIAL, endpoints: node.url, waitingMax: READY + 2 });
+  const [all, one] = [new AbortController(), new AbortController()];
+  void fill(client, { signal: all.signal });
+  await expect(client.put("k", new Map())).rejects.toThrow(TypeError);
+  await expect(client.get("k", { ttl: 1 } as object)).rejects.toThrow(TypeError);
+  expect((await errorOf(client.delete(""))).code).toBe("key-invalid");
+  await expect(client.get("k", { signal: AbortSignal.abort("early") })).rejects.toBe("early");
+  const kept = client.get("k", { signal: all.signal });
+  const aborted = client.get("k", { signal: one.signal });
+  // A call with a session is never postponed, so the queue itself refuses it.
+  const refusals = async (session?: Session) => {
+    const write = { writeId: "w", session };
+    const calls = [
+      client.get("k", { session }),
+      client.put("k", "v", write),
+      client.delete("k", { ...write, isRetry: true }),
+    ];
+    const errors = await Promise.all(calls.map(errorOf));
+    return errors.map(({ code, message, data }) => ({ code, message, data }));
+  };
+  expect(await refusals()).toEqual(await refusals(new Session()));
+  expect((await errorOf(client.put("k", "v"))).message).toContain("waitingMax");
+  one.abort("one");
+  await expect(aborted).rejects.toBe("one");
+  all.abort("all");
+  await expect(kept).rejects.toBe("all");
+});
+
+test("a postponed call fails one timeout after the endpoints fell silent, and names its caller", async () => {
+  const clock = await manualClock();
+  await using node = await FakeNode.open(() => "hang");
+  await using client = new KvClient({ ...SERIAL, endpoints: node.url });
+  const all = new AbortController();
+  void fill(client, { signal: all.signal });
+  let isOver = false;
+  async function registerUser(): Promise<void> {
+    await client.put("k", "v", { timeoutMs: 1_000 }).finally(() => (isOver = true));
+  }
+  const failure = errorOf(registerUser());
+  await clock.advance(999);
+  expect(isOver).toBe(false);
+  await clock.advance(11);
+  await clock.advance(10);
+  const error = await failure;
+  expect(error).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
+  expect(error.stack).toContain("registerUser");
+  all.abort();
+});
+
+test("calls that cannot be postponed do not starve the backlog", async () => {
+  await using node = await FakeNode.open(() => WRITTEN);
+  await using client = new KvClient({ ...SERIAL, endpoints: node.url });
+  const all = new AbortController();
+  void fill(client);
+  const postponed = client.put("postponed", "v");
+  const options = { bucket: "s", signal: all.signal, ttlSeconds: 1 };
+  const touch = async (): Promise<void> => {
+    while (!all.signal.aborted) await client.touch("t", options).catch(() => undefined);
+  };
+  for (let nth = 0; nth < READY + 10; nth++) void touch();
+  await postponed;
+  all.abort();
+  expect(keysOf(node).indexOf("postponed")).toBeLessThan(3 * READY);
+});
+
+test("small calls overtake any number of large writes", async () => {
+  await using node = await FakeNode.open(() => WRITTEN);
+  await using client = new KvClient({ ...SERIAL, endpoints: node.url });
+  const all = new AbortController();
+  const large = new Uint8Array(100 * 1024);
+  const puts = Array.from({ length: 1_100 }, () =>
+    client.put("large", large, { signal: all.signal }),
+  );
+  const ended = Promise.allSettled(puts);
+  await client.put("small", "v");
+  all.abort();
+  await ended;
+  expect(keysOf(node).indexOf("small")).toBeLessThan(10);
+});
+
+test("close() waits for a postponed call although all calls before it fail unsent", async () => {
+  await using node = await FakeNode.open(() => WRITTEN);
+  const client = new KvClient({ ...SERIAL, endpoints: node.url });
+  const all = new AbortController();
+  void fill(client, { signal: all.signal });
+  const invalid = Array.from({ length: 10_000 }, () => client.get("k", { bucket: "no/bucket" }));
+  const calls = Promise.allSettled([...invalid, client.put("last", "v")]);
+  all.abort();
+  await client.close();
+  expect(keysOf(node).at(-1)).toBe("last");
+  await calls;
+});
