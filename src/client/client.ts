@@ -198,18 +198,19 @@ export class KvClient implements AsyncDisposable {
   }
 
   /** Reads a key. The result's `kind` is `value`, `absent`, or `siblings` (concurrent values for you to merge). */
-  get(key: string | Uint8Array, options: GetOptions = {}): Promise<ReadResult> {
-    return this.#requests.inTurn("get", this.#get, key, options, undefined);
-  }
-
-  readonly #get = async (key: string | Uint8Array, options: GetOptions): Promise<ReadResult> => {
+  async get(key: string | Uint8Array, options: GetOptions = {}): Promise<ReadResult> {
+    const later = this.#requests.postpone("get", key, options);
+    if (later !== undefined) {
+      ({ key, options } = later);
+      await later.turn;
+    }
     const subject = subjectOf("get", key, options);
     try {
       return (await this.#requests.get(key, options)).value;
     } catch (error) {
       throw this.#failures.named(error, subject);
     }
-  };
+  }
 
   /**
    * Yields the key's current state, and again after each change, until you leave the loop. Of several changes in quick
@@ -250,11 +251,16 @@ export class KvClient implements AsyncDisposable {
   }
 
   /** Writes a key. The value is copied at the call, and each chunk of a stream when it is yielded. */
-  put(key: string | Uint8Array, value: Value, options: PutOptions = {}): Promise<WriteResult> {
-    return this.#requests.inTurn("put", this.#put, key, options, value);
-  }
-
-  readonly #put = async (key: string | Uint8Array, options: PutOptions, value: Value) => {
+  async put(
+    key: string | Uint8Array,
+    value: Value,
+    options: PutOptions = {},
+  ): Promise<WriteResult> {
+    const later = this.#requests.postpone("put", key, options, value);
+    if (later !== undefined) {
+      ({ key, value, options } = later);
+      await later.turn;
+    }
     const subject = subjectOf("put", key, options);
     try {
       checkOptions(options, INCREMENT_ONLY);
@@ -264,14 +270,15 @@ export class KvClient implements AsyncDisposable {
     } catch (error) {
       throw this.#failures.named(error, subject);
     }
-  };
-
-  /** Deletes a key by writing a tombstone. Also succeeds if the key is absent; in mode `strong`, see `removed`. */
-  delete(key: string | Uint8Array, options: DeleteOptions = {}): Promise<WriteResult> {
-    return this.#requests.inTurn("delete", this.#delete, key, options, undefined);
   }
 
-  readonly #delete = async (key: string | Uint8Array, options: DeleteOptions) => {
+  /** Deletes a key by writing a tombstone. Also succeeds if the key is absent; in mode `strong`, see `removed`. */
+  async delete(key: string | Uint8Array, options: DeleteOptions = {}): Promise<WriteResult> {
+    const later = this.#requests.postpone("delete", key, options);
+    if (later !== undefined) {
+      ({ key, options } = later);
+      await later.turn;
+    }
     const subject = subjectOf("delete", key, options);
     try {
       checkOptions(options, UNFIT_FOR_DELETE);
@@ -280,7 +287,7 @@ export class KvClient implements AsyncDisposable {
     } catch (error) {
       throw this.#failures.named(error, subject);
     }
-  };
+  }
 
   /**
    * Deletes all keys with a prefix, or those of them from `start` to below `end`, except held leases. It is not atomic:

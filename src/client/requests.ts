@@ -1,7 +1,12 @@
-import type { KvError } from "../core/errors.ts";
-import { parseKey, parseWriteId } from "../core/ids.ts";
+import { parseBucketName, parseKey, parseWriteId } from "../core/ids.ts";
 import { isStillHeld } from "../core/version/strong/condition.ts";
-import { checkOptions, copyOfKey, spreadable } from "./arguments.ts";
+import {
+  checkOptions,
+  copyOfKey,
+  INCREMENT_ONLY,
+  spreadable,
+  UNFIT_FOR_DELETE,
+} from "./arguments.ts";
 import { batchableRead, batchableWrite } from "./calls/batchable.ts";
 import {
   isRetryOf,
@@ -27,7 +32,7 @@ import { interpretReading, type ReadResult } from "./responses/reading.ts";
 import { interpretTimedReading } from "./updating/keep-ttl.ts";
 import type { WriteResult } from "./responses/results.ts";
 import { activeTraceHeaders } from "./sending/active-trace.ts";
-import type { Call, Performed } from "./sending/call.ts";
+import type { Call, Performed, Postponed } from "./sending/call.ts";
 import { SMALL_BYTES_MAX } from "./sending/call-queue.ts";
 import type { CallRunner, ReadBody } from "./sending/call-runner.ts";
 
@@ -38,7 +43,18 @@ const LAST_WRITE_MS = 250;
 /** How long the last response may take after the wait has ended. */
 const RESPONSE_MS = 1_000;
 
+const UNFIT = { get: undefined, put: INCREMENT_ONLY, delete: UNFIT_FOR_DELETE };
+
 type Key = string | Uint8Array;
+type Operation = keyof typeof UNFIT;
+
+/** A call in the backlog, with copies of its arguments. */
+interface Later extends Postponed {
+  readonly key: Key;
+  readonly value: Value;
+  readonly options: GetOptions & PutOptions;
+  readonly turn: Promise<void>;
+}
 
 interface Modules extends Pick<ClientModules, "now" | "mintWriteId"> {
   readonly runner: CallRunner;
@@ -61,25 +77,34 @@ export class Requests {
     this.#runner = modules.runner;
   }
 
-  /** Calls `start` at once or, if the queue is long, with copies of the arguments when their turn has come. */
-  inTurn<Options extends PutOptions, V extends Value | undefined, T>(
-    operation: "get" | "put" | "delete",
-    start: (key: Key, options: Options, value: V) => Promise<T>,
-    key: Key,
-    options: Options,
-    value: V,
-  ): Promise<T> {
+  /**
+   * If the queue is long, gives the call a place in the backlog. It must then await its turn, and use the copies.
+   * @throws KvError if the queue is full. Preparing calls just to refuse them would stall the others.
+   */
+  postpone(operation: Operation, key: Key, options: PutOptions, value?: Value): Later | undefined {
     const queue = this.#runner.backloggedQueue();
-    const copies = queue && copiesForBacklog(key, options, value);
-    if (queue === undefined || copies === undefined) return start(key, options, value);
-    if (queue.isFull())
-      return Promise.reject(this.#refusal(queue.fullError, operation, key, options));
-    // Reassigned, because the callback retains these variables in any case.
-    ({ key, options, value } = copies as { key: Key; options: Options; value: V });
-    const trace = activeTraceHeaders();
-    return queue
-      .postpone(options.timeoutMs ?? this.#limits.timeoutMs, options.signal)
-      .then((since) => start(key, { ...options, [POSTPONED]: { since, trace } }, value));
+    const copies = queue && copiesForBacklog(operation, key, options, value);
+    if (queue === undefined || copies === undefined) return undefined;
+    if (queue.isFull()) {
+      const outcome = isRetryOf(options) === true ? "unknown" : "not-applied";
+      const writeId = options.writeId ?? this.#modules.mintWriteId();
+      const more = operation === "get" ? undefined : ({ writeId, outcome } as const);
+      throw this.#modules.failures.named(queue.fullError, subjectOf(operation, key, options), more);
+    }
+    const { turn, since } = queue.postpone(
+      options.timeoutMs ?? this.#limits.timeoutMs,
+      options.signal,
+    );
+    const later = {
+      key: copyOfKey(key),
+      value: copies.value,
+      options: copies.options,
+      turn,
+      since,
+      trace: activeTraceHeaders(),
+    };
+    copies.options[POSTPONED] = later;
+    return later;
   }
 
   get(key: Key, options: GetOptions): Promise<Performed<ReadResult>> {
@@ -158,14 +183,6 @@ export class Requests {
     });
   }
 
-  /** The error that the call would get from the queue. Preparing calls just to refuse them would stall the others. */
-  #refusal(error: KvError, operation: string, key: Key, options: PutOptions): unknown {
-    const outcome = isRetryOf(options) === true ? "unknown" : "not-applied";
-    const writeId = options.writeId ?? this.#modules.mintWriteId();
-    const more = operation === "get" ? undefined : ({ writeId, outcome } as const);
-    return this.#modules.failures.named(error, subjectOf(operation, key, options), more);
-  }
-
   /** With the option `autoBatch`, the write may share one batch request with other calls. */
   #performBatchable(key: Key, options: PutOptions, call: WriteCall) {
     const batchable = this.#limits.autoBatch ? batchableWrite(key, options, call) : undefined;
@@ -174,17 +191,20 @@ export class Requests {
 }
 
 /** @returns undefined if the call must start now: it has a place in another order, is large, or fails at once */
-function copiesForBacklog(key: Key, options: PutOptions, value: Value | undefined) {
+function copiesForBacklog(operation: Operation, key: Key, options: PutOptions, value?: Value) {
   try {
-    checkOptions(options);
+    checkOptions(options, UNFIT[operation]);
+    const { bucket, writeId, session, signal, wait, contentType } = options;
     parseKey(keyBytes(key));
-    const { session, signal, wait, contentType, [SHARED_START]: sharedStart } = options;
-    if (session || sharedStart || wait || signal?.aborted || isStream(value)) return undefined;
-    const copy = value === undefined ? undefined : copyOfValue(value, contentType);
-    if (copy && (copy.value as string | Uint8Array).length > SMALL_BYTES_MAX) return undefined;
+    if (bucket !== undefined) parseBucketName(bucket);
+    if (writeId !== undefined && writeId !== null) parseWriteId(writeId);
+    if (session || options[SHARED_START] || wait || signal?.aborted || isStream(value))
+      return undefined;
+    const copy = copyOfValue(operation === "put" ? (value as Value) : "", contentType);
+    if ((copy.value as string | Uint8Array).length > SMALL_BYTES_MAX) return undefined;
     const own = { ...spreadable(options) };
-    if (copy?.contentType !== undefined) own.contentType = copy.contentType;
-    return { key: copyOfKey(key), options: own, value: copy?.value };
+    if (copy.contentType !== undefined) own.contentType = copy.contentType;
+    return { options: own, value: copy.value };
   } catch {
     return undefined;
   }

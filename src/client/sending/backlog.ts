@@ -12,8 +12,8 @@ class Cohort {
   readonly since: number;
   /** How many calls had arrived at the queue before its first. */
   readonly position: number;
-  resolve!: (since: number) => void;
-  readonly turn: Promise<number> = new Promise((resolve) => (this.resolve = resolve));
+  resolve!: () => void;
+  readonly turn: Promise<void> = new Promise((resolve) => (this.resolve = resolve));
   size = 0;
   isReleased = false;
   /** Its calls have started. */
@@ -27,12 +27,14 @@ class Cohort {
   }
 }
 
+export type Turn = Pick<Cohort, "turn" | "since">;
+
 /**
  * The far end of a long queue, whose calls are only their arguments. A call that is ready to be sent takes several times
  * the memory, and collecting that garbage would leave a client under overload no time to send anything.
  */
 export class Backlog {
-  /** The number of calls that have not started. */
+  /** The number of calls that have not been released. */
   size = 0;
   readonly #cohorts = new Fifo<Cohort>();
   readonly #bySignal = new SignalGroups<Cohort>((cohort) => this.release(cohort));
@@ -71,11 +73,11 @@ export class Backlog {
     if (cohort.isReleased) return;
     cohort.isReleased = true;
     if (cohort.signal !== undefined) this.#bySignal.delete(cohort.signal, cohort);
-    cohort.resolve(cohort.since);
+    this.size -= cohort.size;
+    cohort.resolve();
     // This runs after the calls' own reactions.
     void cohort.turn.then(() => {
       cohort.isOver = true;
-      this.size -= cohort.size;
       this.#onStarted();
     });
   }

@@ -1,6 +1,6 @@
 import { KvError } from "../../core/errors.ts";
 import type { Refusal } from "../responses/response.ts";
-import { Backlog } from "./backlog.ts";
+import { Backlog, type Turn } from "./backlog.ts";
 import type { Call } from "./call.ts";
 import { CallGroups } from "./call-groups.ts";
 import type { Endpoint, EndpointSet } from "../endpoints/endpoints.ts";
@@ -214,17 +214,17 @@ export class CallQueue {
 
   /** Whether a new call should {@link postpone} its start. */
   isBacklogged(): boolean {
-    if (this.#backlog.size === 0 && this.#smallCount >= READY_CALLS) this.#flush();
-    return this.#backlog.size > 0 || this.#smallCount >= READY_CALLS;
+    if (this.#backlog.first !== undefined) return true;
+    if (this.#smallCount >= READY_CALLS) this.#flush();
+    return this.#smallCount >= READY_CALLS;
   }
 
-  /** Waits in the backlog. @returns the time from which the call counts as queued */
-  postpone(timeoutMs: number, signal: AbortSignal | undefined): Promise<number> {
-    const { turn, since, size } = this.#backlog.add(timeoutMs, signal, this.#now(), this.#arrivals);
+  postpone(timeoutMs: number, signal: AbortSignal | undefined): Turn {
+    const cohort = this.#backlog.add(timeoutMs, signal, this.#now(), this.#arrivals);
     this.#arrivals += 1;
-    if (size === 1) this.#scheduleSweep(since + timeoutMs);
+    if (cohort.size === 1) this.#scheduleSweep(cohort.since + timeoutMs);
     this.#refill();
-    return turn;
+    return cohort;
   }
 
   /** Resolves when the calls that are now in the backlog have started. */

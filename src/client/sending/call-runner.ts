@@ -5,6 +5,7 @@ import { connectionError } from "../responses/connection-error.ts";
 import type { HttpResponse } from "../responses/response.ts";
 import { activeTraceHeaders, type TraceHeaders } from "./active-trace.ts";
 import type { CallContext } from "./attempt.ts";
+import type { Turn } from "./backlog.ts";
 import { BoundedWaits } from "./bounded-waits.ts";
 import { isWrite, type Call, type Performed } from "./call.ts";
 import { CallQueue } from "./call-queue.ts";
@@ -30,6 +31,13 @@ interface RunnerOptions {
 }
 
 export type ReadBody = () => Promise<Uint8Array>;
+
+/** Part of `CallQueue`, whose own type would bring those of undici into the package's declarations. */
+interface LongQueue {
+  readonly fullError: KvError;
+  isFull(): boolean;
+  postpone(timeoutMs: number, signal: AbortSignal | undefined): Turn;
+}
 
 interface OnceOptions {
   readonly timeoutMs?: number | undefined;
@@ -95,7 +103,7 @@ export class CallRunner {
   }
 
   /** The queue, if a new call should wait in its backlog. Calls that have yet to be ordered or given a site cannot. */
-  backloggedQueue(): CallQueue | undefined {
+  backloggedQueue(): LongQueue | undefined {
     if (this.#isDraining || this.#keys !== undefined || this.#sites !== undefined) return undefined;
     return this.#callContext.queue.isBacklogged() ? this.#callContext.queue : undefined;
   }

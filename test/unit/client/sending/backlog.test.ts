@@ -89,6 +89,10 @@ test("the backlog delays no abort or invalid argument, and counts towards waitin
   await expect(client.get("k", { ttl: 1 } as object)).rejects.toThrow(TypeError);
   expect((await errorOf(client.delete(""))).code).toBe("key-invalid");
   await expect(client.get("k", { signal: AbortSignal.abort("early") })).rejects.toBe("early");
+  await expect(client.put("k", undefined as never)).rejects.toThrow(TypeError);
+  await expect(client.delete("k", { ifAbsent: true } as object)).rejects.toThrow(TypeError);
+  expect((await errorOf(client.get("k", { bucket: "a/b" }))).code).toBe("bucket-name-invalid");
+  expect((await errorOf(client.put("k", "v", { writeId: "a b" }))).code).toBe("header-invalid");
   const kept = client.get("k", { signal: all.signal });
   const aborted = client.get("k", { signal: one.signal });
   // A call with a session is never postponed, so the queue itself refuses it.
@@ -105,8 +109,11 @@ test("the backlog delays no abort or invalid argument, and counts towards waitin
   expect(await refusals()).toEqual(await refusals(new Session()));
   expect((await errorOf(client.put("k", "v"))).message).toContain("waitingMax");
   one.abort("one");
+  // The aborted call's place is free at once.
+  const next = client.get("k", { signal: all.signal });
   await expect(aborted).rejects.toBe("one");
   all.abort("all");
+  await expect(next).rejects.toBe("all");
   await expect(kept).rejects.toBe("all");
 });
 
@@ -127,7 +134,7 @@ test("a postponed call fails one timeout after the endpoints fell silent, and na
   await clock.advance(10);
   const error = await failure;
   expect(error).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
-  expect(error.stack).toContain("registerUser");
+  expect(error.stack).toMatch(/KvClient\.put[^]*registerUser/);
   all.abort();
 });
 
@@ -164,13 +171,20 @@ test("small calls overtake any number of large writes", async () => {
 
 test("close() waits for a postponed call although all calls before it fail unsent", async () => {
   await using node = await FakeNode.open(() => WRITTEN);
-  const client = new KvClient({ ...SERIAL, endpoints: node.url });
+  let minted = 0;
+  const mintWriteId = (): string => (minted++ > READY ? "not valid" : "w");
+  const client = new KvClient({ ...SERIAL, endpoints: node.url }, { mintWriteId });
   const all = new AbortController();
   void fill(client, { signal: all.signal });
-  const invalid = Array.from({ length: 10_000 }, () => client.get("k", { bucket: "no/bucket" }));
-  const calls = Promise.allSettled([...invalid, client.put("last", "v")]);
+  const invalid = Array.from({ length: 10_000 }, () => client.put("k", "v"));
+  const calls = Promise.allSettled([...invalid, client.put("last", "v", { writeId: "w" })]);
   all.abort();
   await client.close();
   expect(keysOf(node).at(-1)).toBe("last");
   await calls;
+});
+
+test("get, put and delete are async functions, which libraries such as `async` check for", () => {
+  for (const name of ["get", "put", "delete"] as const)
+    expect(KvClient.prototype[name].constructor.name).toBe("AsyncFunction");
 });
