@@ -6,6 +6,8 @@ import {
 } from "../../test-bench/checker/linearizable/linearizable-register.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 
+const CHECK_SEPARATELY = "Check them separately: each mode has different guarantees.";
+
 const NOTHING: History = { operations: [], replicas: [] };
 
 /**
@@ -22,20 +24,12 @@ export function chosenCheckers(
   );
   if (kept === true && others === true) {
     const why = "some operations are on buckets that keep siblings, and some are not";
-    throw new CliError(
-      EXIT.usage,
-      why,
-      "Check them separately: each mode has different guarantees.",
-    );
+    throw new CliError(EXIT.usage, why, CHECK_SEPARATELY);
   }
   const modes = new Set(history.operations.map(({ mode }) => mode));
   if (modes.has("strong") && modes.has("lww")) {
     const why = "some operations are on strong buckets, and some are not";
-    throw new CliError(
-      EXIT.usage,
-      why,
-      "Check them separately: each mode has different guarantees.",
-    );
+    throw new CliError(EXIT.usage, why, CHECK_SEPARATELY);
   }
   const defaults = checkersFor(history);
   if (names === undefined) return defaults;

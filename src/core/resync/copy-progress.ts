@@ -11,6 +11,7 @@ export interface CopyEstimate {
   readonly bytesDone: number;
   /** null until enough partitions are complete. */
   readonly bytesTotal: number | null;
+  /** The average of the last 10 seconds. */
   readonly bytesPerSecond: number;
   /** null if the total is unknown, or the copy has stalled. */
   readonly leftMs: number | null;

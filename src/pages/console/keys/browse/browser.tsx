@@ -20,7 +20,7 @@ import { foldersOf, separatorOf, SEPARATORS, type Separator } from "./separator.
 import type { Row } from "./folding.ts";
 import { inFolder } from "./collectors.ts";
 import { pagesOf } from "./read-page.ts";
-import { Rows } from "./rows.tsx";
+import { Rows, type FolderProps } from "./rows.tsx";
 import { useListing } from "./use-listing.ts";
 import "./browser.css";
 
@@ -121,12 +121,6 @@ function Pane({ bucket, place: { key, pane }, folder }: PaneProps) {
     return <NewKey key={folder} bucket={bucket} folder={folder} />;
   if (key === undefined) return <AboutBucket bucket={bucket} />;
   return <KeyView key={key} bucket={bucket} keyName={key} pane={pane} />;
-}
-
-interface FolderProps {
-  readonly bucket: string;
-  readonly folder: ByteText;
-  readonly open: ByteText | undefined;
 }
 
 function Folder({ bucket, folder, open }: FolderProps) {

@@ -1,18 +1,15 @@
 import { useEffect, useState } from "preact/hooks";
-import { byteText, type ByteText } from "../names/byte-text.ts";
+import { byteText } from "../names/byte-text.ts";
 import { each, containing } from "./collectors.ts";
 import { pagesOf } from "./read-page.ts";
-import { Rows } from "./rows.tsx";
+import { Rows, type FolderProps } from "./rows.tsx";
 import { useListing } from "./use-listing.ts";
 
 /** The debounce delay while the user types. */
 const DEBOUNCE_MS = 200;
 
-interface FoundProps {
-  readonly bucket: string;
-  readonly folder: ByteText;
+interface FoundProps extends FolderProps {
   readonly wanted: string;
-  readonly open: ByteText | undefined;
 }
 
 /** Search results: a cheap prefix search and, on request, a substring search that scans the folder. */

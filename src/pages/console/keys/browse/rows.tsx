@@ -16,11 +16,14 @@ import { Ttl } from "./ttl.tsx";
 /** The number of rows that are rendered as one memoised group. */
 const GROUP_ROWS = 200;
 
-interface RowsProps {
+export interface FolderProps {
   readonly bucket: string;
   /** The prefix that is removed from the displayed names. */
   readonly folder: ByteText;
   readonly open: ByteText | undefined;
+}
+
+interface RowsProps extends FolderProps {
   readonly listing: Listing;
   /** Shown instead of the rows if there are none. */
   readonly nothing: ComponentChildren;

@@ -5,7 +5,7 @@ import { formattedJson, jsonProblem } from "../value/content/json-parts.ts";
 import { ContentTypeField } from "./content-type-field.tsx";
 import { textDraft } from "./draft.ts";
 import { edited, type Editable } from "./line-ends.ts";
-import { TextField } from "./text-field.tsx";
+import { TextField, type TextFieldProps } from "./text-field.tsx";
 import { useWrite } from "./use-write.ts";
 import { ValueForm } from "./value-form.tsx";
 
@@ -60,11 +60,7 @@ function JsonWarning({ before, now }: { before: string; now: string }) {
 /** Longer texts are not formatted, because doing so on every keystroke would make typing lag. */
 const FORMATTED_MAX = 100_000;
 
-interface JsonFieldProps {
-  readonly label: string;
-  readonly text: string;
-  readonly onChange: (text: string) => void;
-}
+type JsonFieldProps = Pick<TextFieldProps, "label" | "text" | "onChange">;
 
 /** A text field with a Format button for JSON, which programs usually store on one line. */
 function JsonField({ label, text, onChange }: JsonFieldProps) {

@@ -4,7 +4,7 @@ import { useFocus } from "./use-focus.ts";
 const ROWS_MIN = 6;
 const ROWS_MAX = 20;
 
-interface TextFieldProps {
+export interface TextFieldProps {
   readonly label: string;
   readonly text: string;
   /** Whether the field gets the initial focus. */
