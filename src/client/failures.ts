@@ -41,6 +41,7 @@ export class Failures {
   /**
    * Call it in the method that the application awaits. The result is a new error, because several calls may share one,
    * and because only an error that is created there has the application's frames in its stack.
+   * @param more fields to add to the error's `data`
    */
   named(
     error: unknown,

@@ -207,6 +207,7 @@ export class CallQueue {
     return admission as Promise<Admission<T>>;
   }
 
+  /** Whether `waitingMax` calls lack capacity. To find out, it may admit calls early. */
   isFull(): boolean {
     if (this.#count + this.#backlog.size >= this.#waitingMax) this.#flush();
     return this.#count + this.#backlog.size >= this.#waitingMax;
@@ -247,10 +248,11 @@ export class CallQueue {
     this.#admit();
   }
 
-  /** Calls that have arrived after a cohort do not delay it, or those that cannot be postponed could starve it. */
+  /** Releases the next cohort once few calls are ahead of it. Ends the sweep if nothing waits. */
   #refill(): void {
     const { first, size } = this.#backlog;
     if (first !== undefined) {
+      // Later arrivals do not count, or calls that cannot be postponed could starve the backlog.
       const ahead = this.#smallCount + size - (this.#arrivals - first.position);
       if (ahead < READY_CALLS) this.#backlog.release(first);
     } else if (this.#count === 0 && this.#sweep !== undefined) {
@@ -388,7 +390,7 @@ export class CallQueue {
     this.#refill();
   }
 
-  /** When the call times out. Until its first request is sent, every response from an endpoint postpones that. */
+  /** When the call times out. Until its first request is sent, every response from an endpoint delays that. */
   #endOf(
     { since, begunAt }: { since: number; begunAt?: number | undefined },
     timeoutMs: number,
