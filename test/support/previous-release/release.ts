@@ -7,8 +7,8 @@ import { needsCommit } from "../needs.ts";
 import { PROJECT } from "../project.ts";
 
 /** The commit of the previous release, whose nodes run in one cluster with those of the current one. */
-export const PREVIOUS_COMMIT = "3ee631f1";
-export const PREVIOUS_VERSION = "0.9.0";
+export const PREVIOUS_COMMIT = "c15eb92e";
+export const PREVIOUS_VERSION = "0.10.0";
 /** The last release that derives only verbatim write ids. */
 export const RELEASE_0_9_0 = "3ee631f1";
 /** The commit of release 0.8.0, for tests of the features that are gated on 0.9.0. */
@@ -73,9 +73,8 @@ export interface ReleaseBuild {
 
 /** Checks that the git history contains the releases above, as `needs` checks for a program. */
 export function needsPreviousReleases(): boolean {
-  return [PREVIOUS_COMMIT, RELEASE_0_8_0, RELEASE_0_7_0, RELEASE_0_6_0, RELEASE_0_5_0].every(
-    (commit) => needsCommit(commit),
-  );
+  const earlier = [RELEASE_0_9_0, RELEASE_0_8_0, RELEASE_0_7_0, RELEASE_0_6_0, RELEASE_0_5_0];
+  return [PREVIOUS_COMMIT, ...earlier].every((commit) => needsCommit(commit));
 }
 
 /** Builds the previous release, or an earlier one, unless the build is cached. */
@@ -90,7 +89,7 @@ export function previousRelease(commit = PREVIOUS_COMMIT): ReleaseBuild {
 }
 
 function nodeModuleOf(commit: string): string {
-  if (commit === PREVIOUS_COMMIT) return NODE_MODULE;
+  if (commit === PREVIOUS_COMMIT || commit === RELEASE_0_9_0) return NODE_MODULE;
   const isRecent = [RELEASE_0_8_0, RELEASE_0_7_0, RELEASE_0_6_0].includes(commit);
   return isRecent ? NODE_MODULE_0_8_0 : NODE_MODULE_0_5_0;
 }
