@@ -229,7 +229,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "write-unavailable": {
     title: "Too few replicas for this write",
-    doc: "No replica applied this attempt, so it will never become visible; or the cluster is too slow for a lock's TTL. Retry after a pause, and check the members with `kv status`. Unless the bucket is `strong`, a lower `w` may succeed.",
+    doc: "No replica applied this attempt, so it will never become visible; or the cluster is too slow for a lock's TTL. Retry after a pause, and check the members with `kv status`. Unless the bucket is `strong`, a lower `w` may succeed; but while R + W > N, a write also needs the bucket's R replicas.",
   },
   "read-unavailable": {
     title: "Too few replicas for this read",

@@ -1,5 +1,5 @@
 import { earliestAttemptOf, type QueryingAttempt } from "../../core/attempts/attempt.ts";
-import { querySizeOf, sizesOf } from "../../core/buckets/quorum-sizes.ts";
+import { querySizeOf, sizesOf, writesNeeded } from "../../core/buckets/quorum-sizes.ts";
 import type { TimestampQuery } from "../../core/messages/key-group.ts";
 import type { TimestampQueryResponse } from "../../core/messages/response.ts";
 import { QueryQuorum } from "../../core/quorum/query-quorum.ts";
@@ -48,8 +48,14 @@ export function queryRound(plan: WritePlan, attempt: QueryingAttempt | undefined
  */
 export function queried(plan: WritePlan, round: QueryRound): QueryQuorum {
   if (round.end === "met") return round.quorum;
-  const counts = { acked: round.quorum.acked, needed: round.first };
-  const detail = `${round.describeFailure(counts, "responded")}; nothing was written`;
+  const { least } = querySizeOf(sizesOf(plan), plan.preferenceList);
+  const counts = { acked: round.quorum.acked, needed: least };
+  // Only R can make the query need more replicas than the write itself.
+  const cause =
+    least > writesNeeded(plan)
+      ? `; the bucket has R=${plan.r}, and with R + W > N a write needs R replicas even at W=${plan.w}`
+      : "";
+  const detail = `${round.describeFailure(counts, "responded")}${cause}; nothing was written`;
   throw writeFailure(plan, { outcome: "not-applied", ...counts, detail });
 }
 

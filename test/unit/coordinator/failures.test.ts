@@ -43,6 +43,24 @@ test("a quorum error gives the failure reason of each replica", async () => {
   );
 });
 
+test.each(["lww", "siblings"] as const)(
+  "a write that lacks R replicas names R as the cause (%s, N=3 R=3 W=1)",
+  async (mode) => {
+    const cluster = await VirtualCluster.open({ bucket: { mode, r: 3, w: 1 } });
+    cluster.cut([cluster.node(3)], [cluster.node(1), cluster.node(2)]);
+    const error = await cluster.errorOf(cluster.node(1).put("k", "v"));
+    expect(error).toMatchObject({ code: "write-unavailable", data: { needed: 3 } });
+    expect(error.message).toContain("R=3, and with R + W > N a write needs R replicas even at W=1");
+  },
+);
+
+test("a write that lacks W replicas requires no more, and does not blame R (N=3 R=1 W=2)", async () => {
+  const cluster = await VirtualCluster.open({ bucket: { r: 1, w: 2 } });
+  cluster.cut([cluster.node(1)], [cluster.node(2), cluster.node(3)]);
+  const error = await cluster.errorOf(cluster.node(1).put("k", "v"));
+  expect(error.message).toMatch(/^. of 2 required replicas responded \(.*\); nothing was written$/);
+});
+
 describe("one node of three down (N=3 R=W=2)", () => {
   test("a write with w=3 fails without being sent if a replica is known to be unreachable", async () => {
     const cluster = await VirtualCluster.open();
