@@ -1,14 +1,16 @@
-import { createServer, type AddressInfo, type Socket } from "node:net";
 import { addressText } from "../../core/address.ts";
 import type { Config } from "../../core/config/config.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { RecordKey } from "../../core/record-key.ts";
 import { VERSION } from "../../core/releases/build.ts";
+import { valueKey } from "../../core/value-key.ts";
+import { isMetadataEntry } from "../../core/version/metadata-record.ts";
+import { recordOf, type KvRecord } from "../../core/version/record.ts";
 import { Diagnostics } from "../../node/io/debug/diagnostics.ts";
 import { HttpApi } from "../../node/http/http-api.ts";
 import { sharedArrival } from "../../node/http/request/send-times.ts";
 import { ownReport } from "../../node/http/response/node-report.ts";
-import { listen } from "../../node/io/listen.ts";
 import { processView } from "../../node/io/process-view.ts";
 import { systemRng } from "../../node/io/system-rng.ts";
 import { systemTelemetry, type SystemTelemetry } from "../../node/io/telemetry.ts";
@@ -22,30 +24,42 @@ import type { InProcessNetwork } from "../adapters/in-process-network.ts";
 import { InProcessTransport } from "../adapters/in-process-transport.ts";
 import { MemoryDisk } from "../adapters/memory-disk.ts";
 import { VirtualClock } from "../adapters/virtual-clock.ts";
+import { ClientPort } from "./client-port.ts";
+import type { LinkFaults } from "./link-faults.ts";
 import type { SkippingTime } from "./skipping-time.ts";
 
 /** What the nodes share until the next reset. */
 export interface World {
   readonly time: SkippingTime;
   readonly network: InProcessNetwork;
+  readonly links: LinkFaults;
   readonly clusterConfig: ClusterConfig;
+}
+
+/** One process of a node. */
+interface Run {
+  readonly node: Node;
+  readonly clock: VirtualClock;
+  readonly kill: () => void;
+  isPaused: boolean;
 }
 
 /** A member on a memory disk, with a real client port. */
 export class MemoryNode {
   readonly id: NodeId;
-  /** The port stays bound while the node is stopped, or a cluster of a parallel test could take it. */
-  readonly #listener = createServer({ noDelay: true }, (socket) => this.#accept(socket));
+  readonly #port = new ClientPort();
   readonly #diagnostics: Diagnostics;
   readonly #telemetry: SystemTelemetry;
   #config: Config;
   #disk = new MemoryDisk();
   #saved = new MemoryDisk();
-  #run: { readonly node: Node; readonly api: HttpApi; readonly kill: () => void } | undefined;
+  #run: Run | undefined;
+  #lastConfig: ClusterConfig | undefined;
+  #clockOffsetMs = 0;
 
-  constructor(id: NodeId) {
+  constructor(id: NodeId, options: Partial<Config>) {
     this.id = id;
-    this.#config = { ...DEFAULTS, id };
+    this.#config = { ...DEFAULTS, ...options, id };
     this.#diagnostics = new Diagnostics(this.#config);
     this.#telemetry = systemTelemetry({
       level: "warn",
@@ -60,18 +74,35 @@ export class MemoryNode {
     return this.#run?.node;
   }
 
+  /** That of the current or last process. */
+  get clusterConfig(): ClusterConfig | undefined {
+    return this.node?.clusterConfig ?? this.#lastConfig;
+  }
+
+  get state(): "running" | "paused" | "stopped" {
+    if (this.#run === undefined) return "stopped";
+    return this.#run.isPaused ? "paused" : "running";
+  }
+
+  /** It belongs to the machine, and so outlasts a restart. */
+  get clockOffsetMs(): number {
+    return this.#clockOffsetMs;
+  }
+
+  set clockOffsetMs(ms: number) {
+    this.#clockOffsetMs = ms;
+    if (this.#run !== undefined) this.#run.clock.wallOffsetMs = ms;
+  }
+
   /** @returns the node's URL */
   async listen(): Promise<string> {
-    const host = "127.0.0.1";
-    await listen(this.#listener, { host, port: 0 });
-    const { port } = this.#listener.address() as AddressInfo;
-    this.#config = { ...this.#config, listen: { host, port } };
+    this.#config = { ...this.#config, listen: await this.#port.listen() };
     return `http://${addressText(this.#config.listen)}`;
   }
 
   async start({ clusterConfig, network, time }: World): Promise<void> {
     const [config, telemetry] = [this.#config, this.#telemetry];
-    const clock = new VirtualClock(time);
+    const clock = new VirtualClock(time, { wallOffsetMs: this.#clockOffsetMs });
     const node = await Node.open(config, {
       clock,
       clusterConfig,
@@ -116,14 +147,35 @@ export class MemoryNode {
       clock.stop();
       this.#disk.kill();
       network.leave(this.id);
+      this.#port.detach();
       api.abort();
       void api.drain();
     };
-    this.#run = { node, api, kill };
+    this.#port.attach((socket) => {
+      const now = clock.now();
+      api.adopt(socket, sharedArrival({ receivedAt: now, sentAfter: now, showsDelay: false }, now));
+    });
+    this.#run = { node, clock, kill, isPaused: false };
+  }
+
+  /** Like SIGSTOP. The clock holds back timers and the messages of peers, and the port those of clients. */
+  pause(): void {
+    if (this.#run === undefined) return;
+    this.#run.isPaused = true;
+    this.#run.clock.pause();
+    this.#port.pause();
+  }
+
+  resume(): void {
+    if (this.#run === undefined) return;
+    this.#run.isPaused = false;
+    this.#run.clock.resume();
+    this.#port.resume();
   }
 
   /** Like SIGKILL: its connections are reset, and its disk is kept. */
   kill(): void {
+    this.#lastConfig = this.clusterConfig;
     this.#run?.kill();
     this.#run = undefined;
   }
@@ -132,15 +184,17 @@ export class MemoryNode {
     this.#saved = this.#disk.copy();
   }
 
-  restoreDisk(): void {
+  /** Stops the node, and gives it the saved disk and a correct clock. */
+  restore(): void {
     this.kill();
+    this.#clockOffsetMs = 0;
     this.#disk = this.#saved.copy();
   }
 
-  #accept(socket: Socket): void {
-    if (this.#run === undefined) return void socket.resetAndDestroy();
-    const now = this.#run.node.clock.now();
-    const arrival = { receivedAt: now, sentAfter: now, showsDelay: false };
-    this.#run.api.adopt(socket, sharedArrival(arrival, now));
+  /** Reads the disk directly, so that the node neither has to run nor notices. */
+  storedRecord(key: RecordKey): KvRecord | undefined {
+    const entry = this.#disk.get(key);
+    const bytes = entry && isMetadataEntry(entry) ? this.#disk.get(valueKey(key)) : entry;
+    return bytes && recordOf(key, bytes);
   }
 }

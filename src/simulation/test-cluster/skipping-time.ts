@@ -4,7 +4,7 @@ import { EventHeap } from "../adapters/event-heap.ts";
 import type { TimeLine } from "../adapters/virtual-clock.ts";
 
 /** A cluster that has not reached a state in this much of its own time never will. */
-const SKIP_MS_MAX = 60_000;
+export const SKIP_MS_MAX = 60_000;
 /** Under constant load some event is always due. */
 const DRAIN_MS_MAX = 500;
 
@@ -38,9 +38,10 @@ export class SkippingTime implements TimeLine {
 
   /** Moves the clocks forward at once, and runs the events that become due. */
   async jump(ms: number): Promise<void> {
-    await this.#drain();
+    // Otherwise the jump would time out the messages in flight.
+    await this.drain();
     this.#moveBy(ms);
-    await this.#drain();
+    await this.drain();
   }
 
   /** Skips from event to event until the promise settles. */
@@ -68,8 +69,8 @@ export class SkippingTime implements TimeLine {
     this.#alarm?.cancel();
   }
 
-  /** Waits until no event is due, so that a jump does not time out a message between nodes. */
-  async #drain(): Promise<void> {
+  /** Waits until no event is due: every message between nodes has then been handled, unless a fault holds it up. */
+  async drain(): Promise<void> {
     const limit = this.now() + DRAIN_MS_MAX;
     do await nextTurn();
     while ((this.#events.nextAt ?? Infinity) <= Math.min(this.now(), limit));

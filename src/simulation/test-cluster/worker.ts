@@ -3,10 +3,10 @@ import { parentPort, workerData } from "node:worker_threads";
 import { KvError, messageOf, type ErrorCode } from "../../core/errors.ts";
 import { MemoryCluster, type MemoryClusterOptions } from "./memory-cluster.ts";
 
-export type Command =
-  | { readonly method: "open" | "reset"; readonly argument?: undefined }
-  | { readonly method: "advanceTime"; readonly argument: number }
-  | { readonly method: "stopNode" | "startNode"; readonly argument: string };
+export interface Command {
+  readonly method: keyof MemoryCluster;
+  readonly parameters: readonly unknown[];
+}
 
 export type Response =
   | { readonly result: unknown }
@@ -14,10 +14,10 @@ export type Response =
 
 let cluster: MemoryCluster | undefined;
 
-async function execute({ method, argument }: Command): Promise<Response> {
+async function execute({ method, parameters }: Command): Promise<Response> {
   try {
     cluster ??= new MemoryCluster(workerData as MemoryClusterOptions);
-    return { result: await cluster[method](argument as never) };
+    return { result: await Reflect.apply(cluster[method], cluster, parameters) };
   } catch (error) {
     return { code: error instanceof KvError ? error.code : "internal", detail: messageOf(error) };
   }
