@@ -118,7 +118,7 @@ import type { ClusterUsage } from "../core/usage/cluster-usage.ts";
 
 import { Requests } from "./requests.ts";
 import { entriesOf, keysOf, ListResumption, pagesOf } from "./prefix/listing.ts";
-import { anySignal } from "./shared-signal.ts";
+import { linkSignals, withEitherSignal } from "./shared-signal.ts";
 
 export { hasCode, KvError } from "../core/errors.ts";
 export { Session } from "./session.ts";
@@ -225,7 +225,7 @@ export class KvClient implements AsyncDisposable {
       client: this,
       failures: this.#failures,
       sleep: this.#modules.sleep,
-      untilClosed: (signal) => this.#untilClosed(signal),
+      closing: this.#closing.signal,
     });
   }
 
@@ -541,11 +541,14 @@ export class KvClient implements AsyncDisposable {
     bucket: string,
     options: ChangesOptions = {},
   ): AsyncGenerator<ChangeEvent<Change>, never, undefined> {
-    const indefinitely = { timeoutMs: Infinity, signal: this.#untilClosed(options.signal) };
+    const callerSignal = options.signal;
     return subscribe(copyOfOptions(options), (query) =>
-      this.#failures.naming({ operation: "changes", bucket, ...indefinitely }, () =>
-        this[IDEMPOTENT](changesCall(bucket, query), indefinitely),
-      ),
+      withEitherSignal(callerSignal, this.#closing.signal, (signal) => {
+        const indefinitely = { timeoutMs: Infinity, signal };
+        return this.#failures.naming({ operation: "changes", bucket, ...indefinitely }, () =>
+          this[IDEMPOTENT](changesCall(bucket, query), indefinitely),
+        );
+      }),
     );
   }
 
@@ -558,10 +561,13 @@ export class KvClient implements AsyncDisposable {
   async changesPage(bucket: string, options: ChangesPageOptions = {}): Promise<ChangesPage> {
     const call = changesCall(bucket, options);
     const { waitMs = 0, timeoutMs = this.#limits.timeoutMs } = options;
-    const signal = waitMs > 0 ? this.#untilClosed(options.signal) : options.signal;
-    return this.#failures.naming({ operation: "changes", bucket, signal }, () =>
-      this[IDEMPOTENT](call, { timeoutMs: timeoutMs + waitMs, signal }),
-    );
+    const send = (signal: AbortSignal | undefined): Promise<ChangesPage> =>
+      this.#failures.naming({ operation: "changes", bucket, signal }, () =>
+        this[IDEMPOTENT](call, { timeoutMs: timeoutMs + waitMs, signal }),
+      );
+    // Closing the client aborts a long poll.
+    if (waitMs > 0) return withEitherSignal(options.signal, this.#closing.signal, send);
+    return send(options.signal);
   }
 
   /** @deprecated Use `admin.buckets`. */
@@ -699,12 +705,6 @@ export class KvClient implements AsyncDisposable {
     await this.#runner.disconnect();
   }
 
-  /** The signal for a long poll, which closing the client also aborts. */
-  #untilClosed(signal: AbortSignal | undefined): AbortSignal {
-    const closing = this.#closing.signal;
-    return signal ? anySignal([signal, closing]) : closing;
-  }
-
   async *#observe<T>(
     observe: (name: string, ...observing: Observing) => AsyncGenerator<T, never, undefined>,
     name: string,
@@ -712,8 +712,12 @@ export class KvClient implements AsyncDisposable {
   ): AsyncGenerator<T, never, undefined> {
     checkLeaseOptions(options, OBSERVE_OPTIONS);
     const { sleep } = this.#modules;
-    const signal = this.#untilClosed(options.signal);
-    return yield* observe(name, { ...options, signal }, { calls: this, sleep });
+    const { signal, unlink } = linkSignals(options.signal, this.#closing.signal);
+    try {
+      return yield* observe(name, { ...options, signal }, { calls: this, sleep });
+    } finally {
+      unlink();
+    }
   }
 
   async #read<T>(

@@ -10,18 +10,42 @@ export function onAbort(signal: AbortSignal, listener: () => void): void {
   signal.addEventListener("abort", listener, { once: true });
 }
 
-/** `AbortSignal.any`, which jsdom lacks before version 26, and since then has only for its own signals. */
-export function anySignal(signals: AbortSignal[]): AbortSignal {
-  if (typeof AbortSignal.any === "function" && signals.every((one) => one instanceof AbortSignal))
-    return AbortSignal.any(signals);
-  const combined = new AbortController();
-  const abort = (): void => {
-    for (const signal of signals) signal.removeEventListener("abort", abort);
-    combined.abort(signals.find(({ aborted }) => aborted)?.reason);
+/**
+ * A signal that aborts with `signal` or `other`, until `unlink` is called. `AbortSignal.any` cannot be undone: on
+ * Node.js 20, each result leaves an entry in its sources for as long as those exist.
+ */
+export function linkSignals(
+  signal: AbortSignal | undefined,
+  other: AbortSignal,
+): { readonly signal: AbortSignal; readonly unlink: () => void } {
+  // A caller in JavaScript may pass null.
+  if (!signal) return { signal: other, unlink: () => {} };
+  const sources = [signal, other];
+  const linked = new AbortController();
+  const unlink = (): void => {
+    for (const source of sources) source.removeEventListener("abort", abort);
   };
-  if (signals.some(({ aborted }) => aborted)) abort();
-  else for (const signal of signals) onAbort(signal, abort);
-  return combined.signal;
+  const abort = (): void => {
+    unlink();
+    linked.abort(sources.find(({ aborted }) => aborted)?.reason);
+  };
+  if (sources.some(({ aborted }) => aborted)) abort();
+  else for (const source of sources) onAbort(source, abort);
+  return { signal: linked.signal, unlink };
+}
+
+/** Runs `call` with a signal that aborts with `signal` or `other`. */
+export async function withEitherSignal<T>(
+  signal: AbortSignal | undefined,
+  other: AbortSignal,
+  call: (either: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const linked = linkSignals(signal, other);
+  try {
+    return await call(linked.signal);
+  } finally {
+    linked.unlink();
+  }
 }
 
 interface Group<T> {

@@ -12,7 +12,7 @@ import { HeldLease, type Lease } from "./lease.ts";
 import { checkName, servicePrefix, type Registration } from "./registration.ts";
 import { Registrations } from "./registrations.ts";
 import { spreadable } from "../arguments.ts";
-import { anySignal } from "../shared-signal.ts";
+import { linkSignals } from "../shared-signal.ts";
 
 /**
  * How long closing waits for the holder of a lease without a `work` function. Such a holder may leave the release to
@@ -117,9 +117,9 @@ export class Leases {
     attempt: Omit<Attempt, "signal"> & Signalled,
     closeGraceMsMax = CLOSE_GRACE_MS_MAX,
   ): Promise<HeldLease> {
-    const closing = this.#closing;
-    const signal = attempt.signal ? anySignal([attempt.signal, closing]) : closing;
+    const { signal, unlink } = linkSignals(attempt.signal, this.#closing);
     const taking = this.#acquire(key, { ...attempt, signal }, closeGraceMsMax);
+    taking.then(unlink, unlink);
     this.#track(taking);
     return taking;
   }

@@ -1,6 +1,6 @@
 import type { ClientModules } from "../options.ts";
 import { TIMER_MS_MAX } from "../timer.ts";
-import { anySignal } from "../shared-signal.ts";
+import { withEitherSignal } from "../shared-signal.ts";
 
 /**
  * Waits until the promise settles, `ms` have passed or the signal aborts. It leaves no timer behind.
@@ -14,7 +14,9 @@ export async function settleWithin(
   const settled = new AbortController();
   const wake = (): void => settled.abort();
   promise.then(wake, wake);
-  const either = signal ? anySignal([signal, settled.signal]) : settled.signal;
-  if (ms > 0 && !either.aborted) await sleep(Math.min(ms, TIMER_MS_MAX), either);
+  if (ms > 0 && signal?.aborted !== true) {
+    const wait = (either: AbortSignal) => sleep(Math.min(ms, TIMER_MS_MAX), either);
+    await withEitherSignal(signal, settled.signal, wait);
+  }
   return settled.signal.aborted;
 }

@@ -1,4 +1,5 @@
 import type { HttpResponse, Refusal } from "../responses/response.ts";
+import { linkSignals } from "../shared-signal.ts";
 import type { Call } from "../sending/call.ts";
 import { etagOf, interpretReading, type ReadResult } from "../responses/reading.ts";
 import {
@@ -34,18 +35,31 @@ interface Modules extends Pick<ClientModules, "sleep"> {
     [IDEMPOTENT](call: WatchCall, options: RequestOptions): Promise<ReadResult | undefined>;
   };
   readonly failures: Failures;
-  /** Returns a signal that also aborts when the client closes. */
-  readonly untilClosed: (signal: AbortSignal | undefined) => AbortSignal;
+  /** Aborts when the client closes. */
+  readonly closing: AbortSignal;
 }
 
 /** Performs `KvClient.watch`: reads the key, and then long-polls for a version other than the last one yielded. */
 export async function* watchKey(
   key: string | Uint8Array,
   options: WatchOptions,
-  { client, failures, sleep, untilClosed }: Modules,
+  modules: Modules,
+): AsyncGenerator<ReadResult, never, undefined> {
+  const { signal, unlink } = linkSignals(options.signal, modules.closing);
+  try {
+    return yield* readVersions(key, options, signal, modules);
+  } finally {
+    unlink();
+  }
+}
+
+async function* readVersions(
+  key: string | Uint8Array,
+  options: WatchOptions,
+  signal: AbortSignal,
+  { client, failures, sleep }: Modules,
 ): AsyncGenerator<ReadResult, never, undefined> {
   const { bucket, r, timeoutMs = WATCH_MS } = options;
-  const signal = untilClosed(options.signal);
   const waiting = { timeoutMs: Math.max(timeoutMs, WATCH_MIN_MS), signal };
   const outwait = (error: unknown) => outwaitGateway(error, signal, { sleep });
   let reading = await client.get(key, options);

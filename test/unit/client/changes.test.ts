@@ -2,7 +2,8 @@
 // `FakeNode.open(a, b)` handles one request with each handler in turn, and repeats the last.
 // `problem(code)` is an error response. "reset" drops the connection after the request arrives.
 // `recordedSleeps` records backoffs instead of waiting.
-import { expect, test } from "vitest";
+import { getEventListeners } from "node:events";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { FakeNode, found, problem, type Reply } from "../../support/fakes/fake-node.ts";
 import { errorOf, recordedSleeps, take } from "./support.ts";
@@ -220,4 +221,21 @@ test("an unknown option throws a TypeError that suggests the correct name", asyn
   await expect(client.changesPage("b", wrong)).rejects.toThrow("did you mean since?");
   await expect(client.changes("b", wrong).next()).rejects.toThrow("did you mean since?");
   await expect(client.changesPage(7 as never, { limit: 1 } as object)).rejects.toThrow(TypeError);
+});
+
+test("long polls leave nothing in a signal that outlives them", async () => {
+  // Its results stay in their sources on Node.js 20, where no listener shows them.
+  const any = vi.spyOn(AbortSignal, "any");
+  onTestFinished(() => any.mockRestore());
+  await using node = await FakeNode.open(
+    () => found("a"),
+    () => page([{ key: "a", etag: '"1"' }], "c1"),
+  );
+  await using client = new KvClient({ endpoints: [node.url] });
+  const { signal } = new AbortController();
+  await take(client.watch("k", { signal }), 1);
+  await take(client.changes("b", { signal }), 1);
+  await client.changesPage("b", { signal, waitMs: 1_000 });
+  expect(getEventListeners(signal, "abort")).toEqual([]);
+  expect(any).not.toHaveBeenCalled();
 });

@@ -2,7 +2,7 @@
 // The holder renews after 1/3 of the TTL, aborts `lease.signal` at 80%, and must have stopped by
 // 90%. `remainingMs()` and `graceMs()` count down to these last two points. The fencing token is
 // the base-36 timestamp in the first ETag: "a-1" gives 10, and "z-1" gives 35.
-import { EventEmitter, once } from "node:events";
+import { EventEmitter, getEventListeners, once } from "node:events";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { KvClient } from "../../../../src/client/client.ts";
@@ -86,6 +86,16 @@ class LeaseFixture {
 
 const unknown = () => new KvError("write-unknown", "no response");
 const conditionUnmet = (data = {}) => new KvError("condition-unmet", "held", data);
+
+test("a lock that was acquired leaves no listener on the caller's signal", async () => {
+  const fixture = new LeaseFixture();
+  const { signal } = new AbortController();
+  const locking = fixture.leases.lock("job", { signal });
+  expect(getEventListeners(signal, "abort")).toHaveLength(1);
+  await fixture.last.respond({ etag: '"a-1"', waitedMs: 0 });
+  await locking;
+  expect(getEventListeners(signal, "abort")).toEqual([]);
+});
 
 test("lock() falls back to polling if the node cannot queue waiters until its upgrade is finalised", async () => {
   const fixture = new LeaseFixture();
