@@ -8,6 +8,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { compareBytes } from "../../src/core/encoding/bytes.ts";
 import { KeyBits, KeyFilter } from "../../src/node/io/level/key-filter.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
+import { systemClock } from "../../src/node/io/system-clock.ts";
 import type { StorageWrite } from "../../src/ports/storage.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { storageKeyOf, keysOfPartitionZero, writeOf } from "../unit/node/support.ts";
@@ -37,13 +38,23 @@ async function createDatabase(
   return path;
 }
 
+function filterOf(db: Level<Uint8Array, Uint8Array>, bytes: number): KeyFilter {
+  return new KeyFilter(new KeyBits(bytes), {
+    clock: systemClock,
+    db,
+    settleWrites: () => Promise.resolve(true),
+    isReopening: () => false,
+    onRebuilt: () => {},
+  });
+}
+
 /** Reports a miss for each of the 100 absent keys, and waits for any scan that this starts. */
 async function filterAfterMisses(path: string, partitionBytes = 0): Promise<KeyFilter> {
   const db = new Level<Uint8Array, Uint8Array>(path, { keyEncoding: "buffer" });
   await db.open();
   onTestFinished(() => db.close());
   db.approximateSize = () => Promise.resolve(partitionBytes);
-  const filter = new KeyFilter(new KeyBits(1024 * 1024), db);
+  const filter = filterOf(db, 1024 * 1024);
   for (const key of ABSENT_KEYS) filter.recordMiss(key);
   await filter.idle();
   return filter;
@@ -127,7 +138,7 @@ test.for(["nextv", "close"] as const)(
     const iterator = db.keys();
     vi.spyOn(iterator, method).mockRejectedValueOnce(new Error("read failed"));
     vi.spyOn(db, "keys").mockReturnValueOnce(iterator);
-    const filter = new KeyFilter(new KeyBits(1024), db);
+    const filter = filterOf(db, 1024);
     for (const key of ABSENT_KEYS) filter.recordMiss(key);
     await filter.idle();
     expect(ABSENT_KEYS.every((key) => filter.mayHave(key))).toBe(true);

@@ -1,5 +1,6 @@
 // A database that has grown is reopened with larger tables while it is in use.
-import { open, type FileHandle } from "node:fs/promises";
+import { open, stat, truncate, type FileHandle } from "node:fs/promises";
+import { join } from "node:path";
 import { Level } from "level";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
@@ -75,6 +76,28 @@ test("a database that has grown to 8 GB switches to tables of 16 MiB once, and n
   expect(opens.mock.calls).toEqual([[{ maxFileSize: 16 * MiB }]]);
   expect(failures).toEqual([]);
   expect((await checkAtStartup(path, {}, new RecordingTelemetry())).kind).toBe("passed");
+});
+
+test("LevelDB's LOG is replaced once it has grown by 32 MiB", async () => {
+  const stats = { level0Tables: 0, backlogBytes: 0, tableBytes: 0 };
+  vi.spyOn(LevelStorage.prototype, "stats").mockReturnValue(stats);
+  const checks = vi.spyOn(LevelStorage.prototype, "reopenIfGrown");
+  const opens = vi.spyOn(Level.prototype, "open");
+  const writeAndCheck = async (): Promise<void> => {
+    checks.mockClear();
+    await storage.batch([{ key: utf8("k"), value: utf8("v") }], { sync: true });
+    await expect
+      .poll(() => checks.mock.settledResults[0]?.type, { timeout: 30_000 })
+      .toBe("fulfilled");
+  };
+  await writeAndCheck();
+  expect(opens).not.toHaveBeenCalled();
+  await truncate(join(path, "LOG"), 33 * MiB);
+  await writeAndCheck();
+  await writeAndCheck();
+  expect(opens).toHaveBeenCalledOnce();
+  expect((await stat(join(path, "LOG"))).size).toBeLessThan(MiB);
+  await storage.close();
 });
 
 test("the node is told if the database does not open again", async () => {

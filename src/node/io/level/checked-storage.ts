@@ -32,7 +32,7 @@ import type { LevelStats } from "./level-stats.ts";
 import { LevelStorage } from "./level-storage.ts";
 import type { StorageSpace } from "../../../core/limits/free-space.ts";
 
-/** The minimum delay from a write to the check of whether the database needs larger tables. */
+/** The minimum delay from a write to the check of whether the database must be reopened. */
 export const GROWTH_CHECK_MS = 60_000;
 /** Replicas reach a size at about the same time. Each adds a random part of this, to spread their reopens. */
 export const GROWTH_JITTER_MS = 240_000;
@@ -42,7 +42,7 @@ export interface CheckedStorageModules {
   readonly rng?: Pick<Rng, "fraction">;
   readonly telemetry: Telemetry;
   /**
-   * Called once if the open database turns out to be damaged, or cannot be reopened for larger tables. It then rejects
+   * Called once if the open database turns out to be damaged, or cannot be reopened after it has grown. It then rejects
    * all reads and writes.
    */
   readonly onDamage?: (error: StorageError) => void;
@@ -61,7 +61,8 @@ interface Parts {
  * damage could drop an acknowledged write unnoticed. `SyncWitness` records how much of the log was fsynced, and
  * `TableVerifier` checks the tables in the background. Once a check finds damage, every read and write fails.
  *
- * It also reopens a database that has grown, because only that lets LevelDB switch to larger tables.
+ * It also reopens a database that has grown, because only that lets LevelDB switch to larger tables, and replace
+ * its `LOG` and manifest.
  */
 export class CheckedStorage implements Storage {
   readonly #path: string;
@@ -71,7 +72,7 @@ export class CheckedStorage implements Storage {
   readonly #level: LevelStorage;
   readonly #verifier: TableVerifier;
   readonly #witness: SyncWitness;
-  /** The background job that reopens the database if it has outgrown its table size. Writes wake it. */
+  /** The background job that reopens the database if it has grown. Writes wake it. */
   readonly #growthCheck: Worker;
   /** Random, but chosen only once. If each write chose again, the shortest delay would win on every replica. */
   readonly #growthCheckMs: number;
@@ -95,10 +96,10 @@ export class CheckedStorage implements Storage {
     const { rng = systemRng() } = modules;
     this.#growthCheckMs = GROWTH_CHECK_MS + Math.floor(rng.fraction() * GROWTH_JITTER_MS);
     this.#growthCheck = new Worker(modules.clock ?? systemClock, {
-      // `enlargeTables` calls back only if the database has outgrown its table size.
       run: () =>
-        this.#level.enlargeTables(() => this.#writeQueue.run(() => this.#reopenForGrowth())),
-      onError: (err) => modules.telemetry.log.warn({ err }, "could not switch to larger tables"),
+        this.#level.reopenIfGrown(() => this.#writeQueue.run(() => this.#reopenForGrowth())),
+      onError: (err) =>
+        modules.telemetry.log.warn({ err }, "could not reopen the database, which has grown"),
     });
   }
 
@@ -238,7 +239,10 @@ export class CheckedStorage implements Storage {
       if (!this.#level.isUsable) this.#failWith(storageError(error));
       throw error;
     }
-    this.#modules.telemetry.log.info({}, "the database has grown, and now writes larger tables");
+    this.#modules.telemetry.log.info(
+      {},
+      "the database has grown, and was reopened to adjust its table size and shorten its manifest",
+    );
   }
 
   async #findLogDamage(): Promise<string | undefined> {

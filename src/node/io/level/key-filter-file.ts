@@ -9,7 +9,9 @@
 //
 // A save first notes the end of the newest write-ahead log, and then copies the filter. A key enters the filter before
 // it is written, and bits are never cleared. So the copy lacks only keys that come after the noted position. The flags
-// are copied first, so a partition that becomes complete during the copy is saved as incomplete.
+// are copied first, so a partition that becomes complete during the copy is saved as incomplete. A
+// rebuild must not replace the filter while the position is noted: the old one would lack the keys written in between,
+// and the new one the keys whose deletion comes after the position, and may yet be undone by a power cut.
 //
 // A load adds those keys from the logs. That works only until LevelDB flushes the noted log into a table, so the file
 // is void once the manifest no longer needs that log. Every open of LevelDB retires all logs, so this rule also voids
@@ -27,7 +29,7 @@ import { exists } from "../files/exists.ts";
 import { filesIn, readAt } from "./format/files.ts";
 import { batchEntries, readLog } from "./format/log-file.ts";
 import { readManifest } from "./format/manifest.ts";
-import { KeyBits } from "./key-filter.ts";
+import { KeyBits, type KeyFilter } from "./key-filter.ts";
 
 /** LevelDB ignores files with names that it does not know, and so do earlier releases. */
 const NAME = "KEYS";
@@ -133,7 +135,7 @@ async function fileEndOf(database: string, name: string, end?: number): Promise<
 
 interface KeyFilterSaverOptions {
   readonly database: string;
-  readonly bits: KeyBits;
+  readonly filter: Pick<KeyFilter, "bits">;
   readonly writeBufferBytes: number;
 }
 
@@ -156,7 +158,7 @@ export class KeyFilterSaver extends Worker {
       run: () => this.#save({ unlessNewestLogIs: this.#attemptedLog }),
       onError: modules.onError,
       // A log is about one write buffer. A filter above half of that costs too much per log, so only `close` saves it.
-      isDisabled: options.bits.bytes.length > options.writeBufferBytes / 2,
+      isDisabled: options.filter.bits.bytes.length > options.writeBufferBytes / 2,
     });
     this.#options = options;
     this.#modules = modules;
@@ -179,7 +181,8 @@ export class KeyFilterSaver extends Worker {
   }: {
     readonly unlessNewestLogIs: string | undefined;
   }): Promise<void> {
-    const { bits, database } = this.#options;
+    const { database, filter } = this.#options;
+    const { bits } = filter;
     const { hasSpace, tableBytes } = this.#modules;
     // A filter without a complete partition saves no lookup, and so is not worth keeping.
     if (!hasSpace() || !bits.isComplete.includes(1)) return;
@@ -194,6 +197,7 @@ export class KeyFilterSaver extends Worker {
       log: await fileEndOf(database, logName),
       manifest: await fileEndOf(database, current.trimEnd()),
     };
+    if (filter.bits !== bits) return this.#save({ unlessNewestLogIs: undefined });
     await writeFile(join(database, NAME), chunksOf(bits, header));
   }
 }

@@ -87,7 +87,8 @@ interface LevelStorageModules {
  * - `RangeCompactor` frees the space of deleted records.
  * - `FileReaper` keeps the deletion of large files from blocking reads and writes.
  * - `LogReplay` restores the log entries that LevelDB skips at an open.
- * - `Reopener` closes and opens LevelDB, to recover from a failed write or to change the table size.
+ * - `Reopener` closes and opens LevelDB, to recover from a failed write, to change the table size, or to
+ *   replace the files that grow while it is open.
  */
 export class LevelStorage implements Storage {
   readonly #path: string;
@@ -102,6 +103,8 @@ export class LevelStorage implements Storage {
   readonly #reaper: FileReaper;
   readonly #freeSpace: FreeSpace;
   readonly #reopener: Reopener;
+  /** The batches in progress. */
+  readonly #writes = new Set<Promise<void>>();
   #stats = parseLevelStats("");
   /** Cleared by a reopen. Until then no manual compaction starts, and the key filter is not saved. */
   #hasFailedWrite = false;
@@ -132,9 +135,19 @@ export class LevelStorage implements Storage {
       level0Tables: () => this.stats().level0Tables,
       onStall: (ms) => stalled?.add(ms / 1_000),
     });
-    this.#filter = new KeyFilter(bits, db);
+    this.#filter = new KeyFilter(bits, {
+      clock,
+      db,
+      settleWrites: async () => {
+        await Promise.allSettled(this.#writes);
+        return !this.#hasFailedWrite;
+      },
+      isReopening: () => this.#reopener.blocksReads,
+      onRebuilt: (keys) =>
+        telemetry?.log.info({ keys }, "the key filter was full, and was rebuilt"),
+    });
     this.#filterSaver = new KeyFilterSaver(
-      { database: path, bits, writeBufferBytes: writeBufferSize },
+      { database: path, filter: this.#filter, writeBufferBytes: writeBufferSize },
       {
         clock,
         tableBytes: () => this.stats().tableBytes,
@@ -290,14 +303,22 @@ export class LevelStorage implements Storage {
     }
   }
 
+  batch(writes: readonly StorageWrite[], options: BatchOptions): Promise<void> {
+    const writing = this.#write(writes, options).finally(() => this.#writes.delete(writing));
+    this.#writes.add(writing);
+    return writing;
+  }
+
   /** A chained batch: it costs half the CPU of handing over an array of operations. */
-  async batch(writes: readonly StorageWrite[], { sync }: BatchOptions): Promise<void> {
+  async #write(writes: readonly StorageWrite[], { sync }: BatchOptions): Promise<void> {
     if (this.#reopener.blocksWrites) await this.#reopener.idle();
     try {
       const batch = this.#db.batch();
       for (const { key, value } of writes) {
-        if (value === undefined) batch.del(key);
-        else {
+        if (value === undefined) {
+          this.#filter.recordDeletion(key);
+          batch.del(key);
+        } else {
           this.#filter.add(key);
           batch.put(key, value);
         }
@@ -306,6 +327,7 @@ export class LevelStorage implements Storage {
       await this.#throttle.run(bytes, () => this.#gate.write(() => batch.write({ sync })));
       this.#reaper.written(bytes);
       this.#compactor.written(writes);
+      this.#filter.checkSoon();
       this.#filterSaver.checkForNewLogSoon();
     } catch (error) {
       this.#hasFailedWrite = true;
@@ -396,13 +418,13 @@ export class LevelStorage implements Storage {
   }
 
   /**
-   * Reopens the database with a larger table size, if it has grown so much that it will soon have more tables than
-   * LevelDB keeps open. It does nothing during a manual compaction, or if the disk is short of space or damaged. Calls
-   * wait during the reopening, so this first empties the log, which LevelDB would replay, and lets slow scans end.
+   * Reopens the database if it has outgrown its table size, or if LevelDB's `LOG` and manifest have grown too much. It
+   * does nothing during a manual compaction, or if the disk is short of space or damaged. Calls wait during the
+   * reopening, so this first empties the log, which LevelDB would replay, and lets slow scans end.
    * @param reopen calls {@link reopen} in turn with the caller's own writes
    */
-  async enlargeTables(reopen: () => Promise<void>): Promise<void> {
-    if (!this.#reopener.needsLargerTables()) return;
+  async reopenIfGrown(reopen: () => Promise<void>): Promise<void> {
+    if (!this.#reopener.needsLargerTables() && !(await this.#reopener.hasLongHistory())) return;
     await this.#compactor.runIfIdle(async () => {
       if ((await this.#compactionObstacle()) !== undefined) return;
       await this.flush();
@@ -416,7 +438,7 @@ export class LevelStorage implements Storage {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#compactor.close(), this.#filter.stop(), this.#reaper.close()]);
+    await Promise.all([this.#compactor.close(), this.#filter.close(), this.#reaper.close()]);
     await this.#reopener.idle();
     await this.#gate.idle();
     await this.#filterSaver.close();

@@ -32,6 +32,11 @@ const LOAD_BYTES_MIN = 256 * MiB;
 const IDLE_BYTES_MAX = 1 * MiB;
 /** A manual compaction cannot be cancelled, and delays automatic ones and closing. So it covers at most this much. */
 const STEP_BYTES = 256 * MiB;
+/** What lies before and after the records, up to the separated values. It has the names of keys too. */
+const INDEXES_AND_LOGS: readonly KeyRange[] = [
+  { start: Uint8Array.of(0), end: recordKeyPrefix(0) },
+  { start: recordKeyPrefix(PARTITION_COUNT), end: VALUE_RANGE.after },
+];
 
 interface RangeCompactorModules {
   readonly clock: Clock;
@@ -121,7 +126,16 @@ export class RangeCompactor extends Worker {
    */
   compactAll(mayContinue: () => Promise<boolean>): Promise<void> {
     const ranges = Array.from({ length: RANGE_COUNT }, (_, range) => range);
-    return this.#enqueue(() => this.#compact(ranges, () => true, mayContinue));
+    const { compact, sizeOf } = this.#modules;
+    return this.#enqueue(async () => {
+      await this.#compact(ranges, () => true, mayContinue);
+      for (const range of INDEXES_AND_LOGS) {
+        for (const part of await splitRange(range, STEP_BYTES, sizeOf)) {
+          if (this.isStopped || !(await mayContinue())) return;
+          await compact(part);
+        }
+      }
+    });
   }
 
   /** Runs `work`, such as reopening the database, unless a compaction is queued. None starts until it has ended. */

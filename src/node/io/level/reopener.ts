@@ -1,4 +1,4 @@
-import { rm, writeFile } from "node:fs/promises";
+import { readdir, rm, writeFile } from "node:fs/promises";
 import type { Level } from "level";
 import type { StorageWrite } from "../../../ports/storage.ts";
 import { sizeOfFiles } from "../files/size-of-files.ts";
@@ -12,6 +12,9 @@ import type { SnapshotGate } from "./snapshot-gate.ts";
 
 /** The free space that LevelDB may need to open, in addition to that for rewriting its logs as tables. */
 const OPEN_BYTES = 4 * 1024 * 1024;
+/** LevelDB appends to these files at every flush and compaction, and replaces them only when it is opened. */
+const HISTORY_FILE = /^(LOG|MANIFEST-\d+)$/;
+const HISTORY_GROWTH_BYTES_MAX = 32 * 1024 * 1024;
 
 interface ReopenerOptions {
   readonly path: string;
@@ -34,7 +37,8 @@ interface ReopenerModules {
 }
 
 /**
- * Closes and opens LevelDB for `LevelStorage`, to recover from a failed write or to change the table size:
+ * Closes and opens LevelDB for `LevelStorage`, to recover from a failed write, to change the table size, or to replace
+ * its `LOG` and manifest:
  *
  *     step                                              writes   reads   `isUsable`
  *     1. test for free space                            wait     run
@@ -48,6 +52,8 @@ export class Reopener {
   /** The scans and flushes in progress. Closing LevelDB would fail a scan, and would wait for a flush. */
   readonly #longCalls = new Set<Promise<unknown>>();
   #maxFileSize: number;
+  /** The size of the history files at the first check since the open. A new manifest lists all tables, so may be large. */
+  #firstHistoryBytes: number | undefined;
   #inProgress: Promise<void> | undefined;
   #blocksReads = false;
   #isUsable = true;
@@ -75,6 +81,14 @@ export class Reopener {
   needsLargerTables(): boolean {
     const options = { maxFileSize: this.#maxFileSize, writeBufferSize: this.#writeBufferSize };
     return hasOutgrown(options, this.#modules.tableBytes());
+  }
+
+  /** Whether LevelDB's `LOG` and manifest have grown enough to be worth a reopen. */
+  async hasLongHistory(): Promise<boolean> {
+    const names = (await readdir(this.#path)).filter((name) => HISTORY_FILE.test(name));
+    const bytes = await sizeOfFiles(this.#path, names);
+    this.#firstHistoryBytes ??= bytes;
+    return bytes - this.#firstHistoryBytes > HISTORY_GROWTH_BYTES_MAX;
   }
 
   /** Keeps a reopen from closing LevelDB until this scan or flush has ended. */
@@ -152,6 +166,7 @@ export class Reopener {
       await replay.close();
     }
     this.#maxFileSize = maxFileSize;
+    this.#firstHistoryBytes = undefined;
     await syncDirectory(this.#path);
     this.#isUsable = true;
   }
