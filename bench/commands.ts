@@ -117,6 +117,20 @@ export const COMMANDS: readonly BenchCommand[] = [
     ],
   },
   {
+    name: "churn",
+    summary:
+      "a stream of short-lived keys; fails if rows, disk space, memory or CPU time keep growing",
+    options: [
+      "--minutes 40",
+      "--mode lww|siblings|strong",
+      "--rate 2000",
+      "--ttl-seconds 60",
+      "--grace-seconds 60",
+      "--commit COMMIT",
+      OUT,
+    ],
+  },
+  {
     name: "members",
     summary: "membership changes under load; fails on a failed request or a lost write",
     options: [

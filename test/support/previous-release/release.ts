@@ -112,6 +112,13 @@ export function kvAndClientOfCommit(commit: string): {
   return { main: join(folder, "dist/kv/main.js"), client: join(folder, "dist/node/node.js") };
 }
 
+/** Builds `kv` from the sources in the folder. @returns what `node` runs as `kv` */
+export function bundleKv(folder: string): string {
+  const paths = { absWorkingDir: folder, entryPoints: ["src/cli/main.ts"], outdir: "dist/kv" };
+  buildSync({ ...BUNDLE, ...paths });
+  return join(folder, "dist/kv/main.js");
+}
+
 function buildCommit(
   commit: string,
   folder: string,
@@ -127,7 +134,7 @@ function buildCommit(
     });
     execFileSync("tar", ["-x", "-C", staging], { input: archive });
     const common = { ...BUNDLE, absWorkingDir: staging };
-    buildSync({ ...common, entryPoints: ["src/cli/main.ts"], outdir: "dist/kv" });
+    bundleKv(staging);
     const stdin = { contents: nodeModule, resolveDir: staging };
     buildSync({
       ...common,
