@@ -31,7 +31,7 @@ export interface Counted {
 
 /** Counts the messages of the production code on virtual time, for clusters that do not fit on one machine. */
 export async function countMessages(members: number): Promise<Counted> {
-  const options = { antiEntropyKeysPerSecond: OPTIONS.antiEntropyKeysPerSecond.default ?? 0 };
+  const options = { antiEntropyKeysPerSecond: OPTIONS.antiEntropyKeysPerSecond.default };
   const cluster = await VirtualCluster.open({ nodes: members, options });
   const anyNode = (at: number): VirtualNode => cluster.node(1 + (at % members));
   const replica = (at: number): VirtualNode => {

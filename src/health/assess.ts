@@ -12,6 +12,7 @@ import { overloadProblems } from "./limits/overload.ts";
 import { quotaNotes, restrictionsOf } from "./limits/restrictions.ts";
 import {
   blockedCopyProblems,
+  collectionProblems,
   intentProblems,
   quarantineProblems,
   tombstoneGcNotes,
@@ -139,6 +140,7 @@ function localProblems(
     blockedCopyProblems,
     workerProblems,
     intentProblems,
+    collectionProblems,
   ];
   return checks.flatMap((check) => statuses.flatMap((status) => about(status.node, check(status))));
 }

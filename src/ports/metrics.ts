@@ -251,6 +251,12 @@ export const METRICS = {
     help: "This member's GC watermark: newer tombstones and expired values are not garbage-collected; a member that is down holds it back",
     labels: [],
   },
+  gcBehind: {
+    kind: "gauge",
+    name: "kv_tombstone_gc_behind",
+    help: "1 while keys are deleted or expire too fast for this member's garbage collection, so that its database keeps growing",
+    labels: [],
+  },
   replicaBehind: {
     kind: "gauge",
     name: "kv_replica_behind",

@@ -70,6 +70,7 @@ export interface TombstoneGcView {
   readonly forgetAfterMs: number;
   readonly watermarkAgeMs: number;
   readonly scrubbedAgeMs: number;
+  readonly behind?: { readonly deathsPerSecond: number; readonly keysPerSecondMax: number | null };
 }
 
 /** A node's access control. All nodes should agree, because access to one node gives access to all keys. */

@@ -91,6 +91,13 @@ interface TombstoneGcStatus {
   readonly watermarkAgeMs: number;
   /** The age of the newest writes that a complete scrub of this node has covered. */
   readonly scrubbedAgeMs: number;
+  /** Present while collection is too slow to keep the node's database from growing. */
+  readonly behind?: {
+    /** How many of the node's keys are deleted or get a TTL per second. */
+    readonly deathsPerSecond: number;
+    /** Its `--anti-entropy-keys-per-second`; null if that is not set. */
+    readonly keysPerSecondMax: number | null;
+  };
 }
 
 interface AccessStatus {

@@ -83,20 +83,26 @@ export function expiryKey(expiresAt: number, key: RecordKey): Uint8Array {
   return bytes;
 }
 
-/** The key range of the index entries that expire up to this time. */
-export function expiriesUntil(ms: number): {
-  readonly after: Uint8Array;
-  readonly before: Uint8Array;
-} {
-  const before = allocateBytes(1 + NUMBER_BYTES);
-  before[0] = KIND_EXPIRY;
-  writeNumber(before, 1, ms + 1);
-  return { after: Uint8Array.of(KIND_EXPIRY), before };
+export const EXPIRIES_RANGE = {
+  after: Uint8Array.of(KIND_EXPIRY),
+  before: Uint8Array.of(KIND_EXPIRY + 1),
+};
+
+/** Sorts after the index entries that expire before this time, and before all others. */
+export function expiryBound(ms: number): Uint8Array {
+  const bytes = allocateBytes(1 + NUMBER_BYTES);
+  bytes[0] = KIND_EXPIRY;
+  writeNumber(bytes, 1, ms);
+  return bytes;
 }
 
 /** @returns undefined if it is not the key of an expiry */
-export function recordOfExpiry(bytes: Uint8Array): RecordKey | undefined {
-  return bytes[0] === KIND_EXPIRY ? parseRecordKey(bytes.subarray(1 + NUMBER_BYTES)) : undefined;
+export function parseExpiryKey(
+  bytes: Uint8Array,
+): { readonly key: RecordKey; readonly expiresAt: number } | undefined {
+  const key =
+    bytes[0] === KIND_EXPIRY ? parseRecordKey(bytes.subarray(1 + NUMBER_BYTES)) : undefined;
+  return key && { key, expiresAt: numberAt(bytes, 1) };
 }
 
 /** Divides instead of shifting, because JavaScript's shifts keep only 32 bits. */

@@ -173,7 +173,12 @@ export const OPTIONS = {
   clockOffsetMaxMs: milliseconds(500, { min: 10, max: 86_400_000 }),
   peerReconnectDelayMs: internal(milliseconds(100, { min: 1, max: 60_000 })),
   resyncBytesPerSecond: { ...bytes(256 * MiB, TRANSFER_LIMITS), parse: byteRate(TRANSFER_LIMITS) },
-  antiEntropyKeysPerSecond: count(1_000, { min: 0, max: 1_000_000 }),
+  // By default, the rate follows that at which keys are deleted or expire.
+  antiEntropyKeysPerSecond: option<number | undefined>({
+    default: undefined,
+    parse: integer({ min: 0, max: 1_000_000 }),
+    placeholder: "COUNT",
+  }),
   antiEntropyEveryMs: milliseconds(600_000, { min: 10, max: 86_400_000 }),
   // The minimum age at which tombstones are garbage-collected; 0: never. The lower limit of 15 minutes must exceed the
   // 10 minutes for which a retried write is recognised, or a retry could bring back a deleted value.

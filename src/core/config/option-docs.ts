@@ -106,7 +106,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   resyncBytesPerSecond:
     "rate limit, in bytes per second, for copying partitions in a resync or a rebalance; `kv plan limit` overrides it",
   antiEntropyKeysPerSecond:
-    "keys per second that the routine anti-entropy scrub compares; it also scales hints and tree exchanges; 0 disables all three and tombstone garbage collection",
+    "rate limit of the routine anti-entropy scrub and of tombstone garbage collection; it also scales hints and tree exchanges, and 0 disables all four; default: 1000, and as many more as deleted and expiring keys require",
   antiEntropyEveryMs:
     "pause between scrub passes, and between Merkle-tree exchanges (at least 10 s)",
   forgetAfterMs:

@@ -64,6 +64,14 @@ function isReserved(record: StrongRecord, clusterWatermark: HlcTimestamp): boole
   return record.intents.length > 0 || timestampOfBallot(record.promised) > clusterWatermark;
 }
 
+/** Whether the record becomes collectable without another write: all its values, if it has any, have a TTL. */
+export function isShortLived(record: KvRecord): boolean {
+  if (record.mode === "siblings")
+    return record.versions.every((it) => it.content === undefined || it.expiresAt !== undefined);
+  const single = record.mode === "lww" ? record : record.registerValue;
+  return single === undefined || single.isDeleted || single.expires;
+}
+
 /** Whether the record is empty, a tombstone, or a value that has expired by every member's clock. */
 export function hasNoValue({ versions }: KvRecord, clusterWatermark: HlcTimestamp): boolean {
   return versions.every(

@@ -126,3 +126,14 @@ export function asRegister(record: KvRecord | undefined): StrongRecord | undefin
 export function versionWithTtl(record: KvRecord | undefined): Version | undefined {
   return record?.mode === "strong" && record.expires ? record.version : undefined;
 }
+
+const NO_TIMES: readonly number[] = [];
+
+/** When the record's values expire, in milliseconds since 1970. It includes those that have expired already. */
+export function expiryTimesOf(record: KvRecord | undefined): readonly number[] {
+  if (record === undefined || (record.mode !== "siblings" && !record.expires)) return NO_TIMES;
+  const times: number[] = [];
+  for (const { content, expiresAt } of record.versions)
+    if (content !== undefined && expiresAt !== undefined) times.push(expiresAt);
+  return times;
+}

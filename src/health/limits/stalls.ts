@@ -75,6 +75,22 @@ export function workerProblems({ node, failingWorkers = 0 }: ClusterStatus): Pro
   ];
 }
 
+/** Reports a member on which keys die faster than they are collected. */
+export function collectionProblems({ node, tombstoneGc }: ClusterStatus): Problem[] {
+  if (tombstoneGc?.behind === undefined) return [];
+  const { deathsPerSecond, keysPerSecondMax } = tombstoneGc.behind;
+  const remedy =
+    keysPerSecondMax === null
+      ? `Give ${node} more CPU time or a faster disk, add members, or write fewer short-lived keys.`
+      : `Restart ${node} without --anti-entropy-keys-per-second, which limits collection to reading ${keysPerSecondMax} keys a second.`;
+  return [
+    {
+      what: `tombstone garbage collection on ${node} cannot keep pace with ${deathsPerSecond} deleted or expiring keys a second, so the database keeps growing`,
+      advice: `${remedy} To free the space now, run 'kv compact'.`,
+    },
+  ];
+}
+
 /**
  * How far the GC watermark may be behind, in multiples of `--forget-after-ms`. It is normally one, plus the time for
  * two scrubs, which is days on a large member. So without a known obstacle the second limit applies.

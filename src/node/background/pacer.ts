@@ -18,6 +18,8 @@ const YIELD_MS = 1_000;
 const RATE_POLL_MS = 1_000;
 /** The token bucket's capacity, as time at the full rate. It lets a job catch up after a late timer. */
 const BURST_MS = 50;
+/** For `perSecondMin`, a smaller step counts as this many units. Steps that find nothing would otherwise never pause. */
+const STEP_UNITS_MIN = 100;
 
 interface Pace {
   /**
@@ -29,6 +31,8 @@ interface Pace {
   readonly canWait?: boolean;
   /** The rate limit, in the job's own unit, such as keys or bytes. */
   readonly perSecond?: () => number;
+  /** The rate that the job must reach, whatever share of the time that takes. It applies to {@link Pacer.pace}. */
+  readonly perSecondMin?: () => number;
   readonly clientLoad?: Pick<ClientLoad, "checkBusy"> | undefined;
 }
 
@@ -82,7 +86,8 @@ export class Pacer {
     // Refills only up to the step's start, so that the bucket's capacity does not cut off what accrued during the step.
     this.#refill(this.#worker.clock.now() - tookMs);
     this.#bucket.take(units);
-    await this.#worker.pause(Math.max(this.#pauseAfter(tookMs), this.#pollDebtMs()));
+    const pauseMs = Math.min(this.#pauseAfter(tookMs), this.#spareMs(units));
+    await this.#worker.pause(Math.max(pauseMs, this.#pollDebtMs()));
     await this.#awaitTokens();
   }
 
@@ -113,6 +118,14 @@ export class Pacer {
     const whileBusy = this.#pace.canWait === true ? DEFERRING : YIELDING;
     const { factor, pauseMsMax } = isUrgent ? whileBusy : ROUTINE;
     return Math.min(Math.round(factor * tookMs), pauseMsMax);
+  }
+
+  /** The longest pause after this step that keeps the job at `perSecondMin`. */
+  #spareMs(units: number): number {
+    const { clock, resumedAt } = this.#worker;
+    const allowedMs =
+      (1_000 * Math.max(units, STEP_UNITS_MIN)) / (this.#pace.perSecondMin?.() ?? 0);
+    return Math.floor(allowedMs - (clock.now() - resumedAt));
   }
 
   async #awaitTokens(): Promise<void> {

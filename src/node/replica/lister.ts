@@ -1,5 +1,6 @@
 import type { ReplicaResponse, Failure, OnResponse } from "../../core/response.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
+import { BUCKETS_MAX } from "../../core/layout/bucket-change.ts";
 import { isWithin, orderOf } from "../../core/listing/key-range.ts";
 import { LISTED_RECORD_BYTES_MAX } from "../../core/listing/listed-values.ts";
 import type { PageEntry } from "../../core/listing/merge-pages.ts";
@@ -219,6 +220,8 @@ export class Lister {
       });
       if (live !== "heavy") return live;
       // `heavy`: the scan gave up, because the records are so large that finding the keys first is cheaper.
+      // Removed buckets would otherwise stay in the set.
+      if (this.#bucketsWithLargeRecords.size >= BUCKETS_MAX) this.#bucketsWithLargeRecords.clear();
       this.#bucketsWithLargeRecords.add(range.bucket);
     }
     const page = await this.#findThenRead(request, deadline);

@@ -23,7 +23,8 @@ import type { TombstoneGcOptions } from "../maintenance/tombstone-gc/tombstone-g
 import type { Ownership } from "./ownership.ts";
 import type { Membership } from "../cluster/membership/membership.ts";
 import type { MemberReplicas } from "../cluster/peers/member-replicas.ts";
-import { Scrub, type AntiEntropyOptions } from "../maintenance/repair/scrub.ts";
+import type { AntiEntropyOptions } from "../maintenance/repair/anti-entropy-options.ts";
+import { Scrub } from "../maintenance/repair/scrub.ts";
 import { Hints } from "../maintenance/repair/hints.ts";
 import { DamageRepair } from "../maintenance/repair/damage-repair.ts";
 import { LeaseRevoker } from "../maintenance/repair/lease-revoker.ts";
@@ -31,6 +32,7 @@ import { TreeBuilder } from "../maintenance/repair/tree-builder.ts";
 import { TreeCheck } from "../maintenance/repair/tree-check.ts";
 import { TreeExchange } from "../maintenance/repair/tree-exchange.ts";
 import { ValueCheck } from "../maintenance/repair/value-check.ts";
+import { ExpiryCleanup } from "../replica/changes/expiry-cleanup.ts";
 import type { Store } from "../replica/store/store.ts";
 import { Stage } from "../maintenance/transfer/stage.ts";
 import { Transfers } from "../maintenance/transfer/transfers.ts";
@@ -148,13 +150,9 @@ export class Maintenance {
     this.transfers = createTransfers(modules, this.stage, isUp);
     this.convergence = createConvergence(options, modules, this);
     this.usage = createUsageCounter(options, modules);
-    this.compaction = new LocalCompaction(options, {
-      ...modules,
-      self,
-      scrub: this.scrub,
-      sweeper: this.#sweeper,
-      tombstoneGc,
-    });
+    const expiryCleanup = new ExpiryCleanup({ clientLoad, clock, store, telemetry });
+    const collecting = { expiryCleanup, scrub: this.scrub, sweeper: this.#sweeper, tombstoneGc };
+    this.compaction = new LocalCompaction(options, { ...modules, ...collecting, self });
     this.#damageRepair = createDamageRepair(options, modules);
     this.#networkTasks = [
       this.scrub,
@@ -174,6 +172,7 @@ export class Maintenance {
       this.compaction,
       this.#sweeper,
       this.purger,
+      expiryCleanup,
       this.usage,
       createTreeBuilder(modules, this.treeExchange),
       new TreeCheck(options, modules),
@@ -208,6 +207,11 @@ export class Maintenance {
   /** The size of the tombstones and expired values that this member keeps for the other site of the bucket's mirror. */
   retainedBytes(bucket: BucketName): number {
     return this.#sweeper.retainedBytes(bucket);
+  }
+
+  /** The rate at which records die, if the scrub or the sweep is too slow for it. */
+  get outpacingDeathsPerSecond(): number | undefined {
+    return [this.scrub.pace, this.#sweeper.pace].find(({ isBehind }) => isBehind)?.deathsPerSecond;
   }
 
   start(): void {

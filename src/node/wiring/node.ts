@@ -474,7 +474,7 @@ function createControlParts(
     quotaCounter,
   });
   const measured = { clusterConfig, ownership, membership, replica, store, telemetry };
-  const gauges = new StateGauges(options, measured);
+  const gauges = new StateGauges(options, { ...measured, maintenance });
   return { changes, maintenance, mirroring, pauseMember, peering, gauges, usage };
 }
 
@@ -518,7 +518,7 @@ function createConfigurationChanges(
 
 function tombstoneGcOf(
   { antiEntropyKeysPerSecond, forgetAfterMs }: NodeOptions,
-  { environment: { clock }, persistent: { ownership, store } }: NodeParts,
+  { control, environment: { clock }, persistent: { ownership, store } }: NodeParts,
   openedAt: number,
 ): MemberStatus["tombstoneGc"] {
   // A timestamp that has never been set counts as being as old as this process.
@@ -531,11 +531,18 @@ function tombstoneGcOf(
   const watermarkAgeMs = ageMsOf(store.watermark.local);
   // The timestamp up to which the last complete scrub compared the replicas.
   const { compared } = ownership.tombstoneGc.state;
+  const deaths = control.maintenance.outpacingDeathsPerSecond;
   return {
-    enabled: forgetAfterMs > 0 && antiEntropyKeysPerSecond > 0,
+    enabled: forgetAfterMs > 0 && antiEntropyKeysPerSecond !== 0,
     forgetAfterMs,
     watermarkAgeMs,
     scrubbedAgeMs: compared === NO_TIMESTAMP ? watermarkAgeMs : ageMsOf(compared),
+    ...(deaths !== undefined && {
+      behind: {
+        deathsPerSecond: Math.ceil(deaths),
+        keysPerSecondMax: antiEntropyKeysPerSecond ?? null,
+      },
+    }),
   };
 }
 

@@ -3,6 +3,7 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { partitionHealth } from "../../core/layout/partition-health.ts";
 import { partitionsOf } from "../../core/resync/sources.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Maintenance } from "./maintenance.ts";
 import type { Ownership } from "./ownership.ts";
 import type { Membership } from "../cluster/membership/membership.ts";
 import type { Replica } from "../replica/replica.ts";
@@ -10,6 +11,7 @@ import type { Store } from "../replica/store/store.ts";
 
 interface StateGaugesModules {
   readonly clusterConfig: () => ClusterConfig;
+  readonly maintenance: Pick<Maintenance, "outpacingDeathsPerSecond">;
   readonly ownership: Ownership;
   readonly membership: Membership;
   readonly replica: Replica;
@@ -28,7 +30,7 @@ export class StateGauges {
   }
 
   show(): void {
-    const { replica, store, telemetry } = this.#modules;
+    const { maintenance, replica, store, telemetry } = this.#modules;
     const { metrics } = telemetry;
     const clusterConfig = this.#modules.clusterConfig();
     metrics.layoutEpoch.with().set(clusterConfig.layout.epoch.number);
@@ -39,6 +41,7 @@ export class StateGauges {
     metrics.commitQueue.with().set(store.commits.length);
     metrics.readQueue.with().set(replica.readsWaiting);
     metrics.cacheBytes.with().set(store.cache.bytes);
+    metrics.gcBehind.with().set(Number(maintenance.outpacingDeathsPerSecond !== undefined));
   }
 
   /** A peer does not report which partitions it is missing, so while it is missing any, it counts for none. */

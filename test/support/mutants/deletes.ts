@@ -34,8 +34,14 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     checkers: TOMBSTONE_CHECKERS,
     file: "src/node/maintenance/tombstone-gc/sweeper",
     find: "const clusterWatermark = clusterWatermarkNow();",
-    replace:
-      "const clusterWatermark = 2048 * (this.#modules.clock.wallMs() - this.#options.forgetAfterMs);",
+    replace: "const clusterWatermark = 2048 * (this.#modules.clock.wallMs() - this.forgetAfterMs);",
+    also: [
+      {
+        file: "src/node/maintenance/tombstone-gc/sweeper",
+        find: "this.#modules = modules;",
+        replace: "this.#modules = modules; this.forgetAfterMs = options.forgetAfterMs;",
+      },
+    ],
   },
   "fence-not-queried": {
     breaks: "a lagging clock gives writes timestamps below the GC watermark, and they are rejected",

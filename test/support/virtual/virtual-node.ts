@@ -161,6 +161,10 @@ export class VirtualNode extends SimulatedMachine {
     return this.#running.idle();
   }
 
+  get memberStatus(): ServedNode["memberStatus"] {
+    return this.#running.memberStatus;
+  }
+
   get resync(): Node["memberStatus"]["resync"] {
     return this.#running.memberStatus?.resync;
   }

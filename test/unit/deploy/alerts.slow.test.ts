@@ -457,6 +457,19 @@ const CASES: Readonly<Record<string, Case>> = {
       [`kv_arriving_partitions{${NODE}}`]: values,
     })),
   },
+  KvTombstoneGcBehind: {
+    fires: [
+      {
+        series: { [`kv_tombstone_gc_behind{${NODE}}`]: "1x100" },
+        notYet: "59m",
+        at: "61m",
+        labels: NODE_LABELS,
+      },
+    ],
+    quiet: ["0x100", "1x30 0x70"].map((values) => ({
+      [`kv_tombstone_gc_behind{${NODE}}`]: values,
+    })),
+  },
   KvTombstoneGcStalled: {
     fires: [
       {

@@ -60,6 +60,7 @@ const PAGES: readonly string[] = [
   "docs/runbooks/KvSlowOperations.md",
   "docs/runbooks/KvSlowReplica.md",
   "docs/runbooks/KvStuckIntents.md",
+  "docs/runbooks/KvTombstoneGcBehind.md",
   "docs/runbooks/KvTombstoneGcStalled.md",
   "docs/runbooks/KvUnusableFiles.md",
   "docs/runbooks/KvVersionSkew.md",

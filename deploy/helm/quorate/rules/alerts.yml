@@ -255,6 +255,14 @@ groups:
         annotations:
           summary: "Tombstone garbage collection on {{ $labels.instance }} has not advanced for 3 days"
           runbook_url: docs/runbooks/KvTombstoneGcStalled.md
+      - alert: KvTombstoneGcBehind
+        expr: kv_tombstone_gc_behind == 1
+        for: 1h
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Tombstone garbage collection on {{ $labels.instance }} cannot keep pace with deleted and expiring keys"
+          runbook_url: docs/runbooks/KvTombstoneGcBehind.md
       - alert: KvBoundExceeded
         expr: >-
           sum by (job, instance, bound) (rate(kv_bound_exceeded_total{bound!~".+LinesMax"}[5m])) > 0

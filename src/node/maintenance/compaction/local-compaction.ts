@@ -11,6 +11,7 @@ import type { BaseModules } from "../../../ports/base-modules.ts";
 import type { Instant } from "../../../ports/clock.ts";
 import { Worker } from "../../background/worker.ts";
 import type { Scrub } from "../repair/scrub.ts";
+import type { ExpiryCleanup } from "../../replica/changes/expiry-cleanup.ts";
 import type { Store } from "../../replica/store/store.ts";
 import type { KeptRecord, Sweeper, SweepRequest } from "../tombstone-gc/sweeper.ts";
 import type { TombstoneGc, TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
@@ -37,6 +38,7 @@ export const SPANNING_WRITES = [0x00, 0xff].map((byte) => ({
 
 interface LocalCompactionModules extends BaseModules {
   readonly self: NodeId;
+  readonly expiryCleanup: Pick<ExpiryCleanup, "isProgressing">;
   readonly scrub: Pick<Scrub, "isUrgent" | "passes" | "requestPass">;
   readonly store: Pick<Store, "put" | "space" | "storage">;
   readonly sweeper: Pick<Sweeper, "sweepNow">;
@@ -95,7 +97,7 @@ export class LocalCompaction extends Worker {
   }
 
   async #run(): Promise<void> {
-    const { scrub, store, telemetry } = this.#modules;
+    const { expiryCleanup, scrub, store, telemetry } = this.#modules;
     telemetry.log.info({}, "an operator requested a compaction");
     this.#phase = "scrubbing";
     this.#sweep = undefined;
@@ -116,6 +118,8 @@ export class LocalCompaction extends Worker {
     }
     // 0 disables tombstone GC.
     if (this.#options.forgetAfterMs > 0) await this.#collect();
+    // Its rows have the names of deleted keys.
+    while (expiryCleanup.isProgressing && !this.isStopped) await this.pause(POLL_MS);
     const obstacle = await this.#compact();
     if (obstacle !== undefined) this.#blockers.add(`the database was not compacted: ${obstacle}`);
     this.#bytesAfter = await store.storage.sizeBytes();

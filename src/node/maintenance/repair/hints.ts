@@ -1,6 +1,7 @@
 import { latin1, latin1Text } from "../../../core/encoding/bytes.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { RecordKey } from "../../../core/record-key.ts";
+import { baseKeysPerSecond, type AntiEntropyOptions } from "./anti-entropy-options.ts";
 import type { ClientLoad } from "../../background/client-load.ts";
 import { Pacer } from "../../background/pacer.ts";
 import { Worker } from "../../background/worker.ts";
@@ -49,12 +50,15 @@ export class Hints extends Worker {
   readonly #missed = new Map<NodeId, Missed>();
   readonly #repairs: Repairs;
 
-  constructor(options: { readonly antiEntropyKeysPerSecond: number }, modules: HintsModules) {
+  constructor(
+    options: Pick<AntiEntropyOptions, "antiEntropyKeysPerSecond">,
+    modules: HintsModules,
+  ) {
     super(modules.clock, {
       run: () => this.#round(),
       isDisabled: options.antiEntropyKeysPerSecond === 0,
     });
-    const perSecond = (): number => RATE_FACTOR * options.antiEntropyKeysPerSecond;
+    const perSecond = (): number => RATE_FACTOR * baseKeysPerSecond(options);
     this.#pacer = new Pacer(this, {
       clientLoad: modules.clientLoad,
       // Repairs restore redundancy, so apart from the rate limit they pause only while clients are busy.

@@ -15,17 +15,17 @@ import {
 import { storesExpiredValue, isCollectable } from "../../../core/version/gc-eligibility.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
 import type { ClientLoad } from "../../background/client-load.ts";
-import { Pacer } from "../../background/pacer.ts";
+import type { CommitQueue } from "../../replica/store/commit-queue.ts";
 import { ResumableScan, type ResumableScanModules } from "../resumable-scan.ts";
 import { Worker } from "../../background/worker.ts";
+import type { AntiEntropyOptions } from "./anti-entropy-options.ts";
+import { CollectionPace } from "../tombstone-gc/collection-pace.ts";
 import type { SyncBarrier } from "./sync-barrier.ts";
 import type { TombstoneGc, TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
 import { Repairs, type RepairModules } from "./repairs.ts";
 import { bucketWatermark } from "../../../core/mirror/mirror.ts";
 import { locksKey } from "../../../core/version/strong/intent.ts";
 
-/** Keys per page. Pages are small because comparing one blocks the event loop. */
-const PAGE_KEYS = 250;
 /** The timeout for the replicas' responses for one page. */
 const PAGE_MS_MAX = 10_000;
 /** The polling interval and the time limit while waiting for reconnected peers to respond to heartbeats. */
@@ -40,12 +40,6 @@ const TIME_SLICE_MS = { min: 2_000, max: 300_000 };
 /** After this many failures, a pass that only repairs comes first, so that one bad key does not starve all others. */
 const TIME_SLICE_ATTEMPTS_MAX = 3;
 
-export interface AntiEntropyOptions {
-  /** 0 disables the scrub, hints and periodic tree exchanges. */
-  readonly antiEntropyKeysPerSecond: number;
-  readonly antiEntropyEveryMs: number;
-}
-
 interface ScrubModules extends RepairModules, ResumableScanModules {
   /**
    * Encloses a time slice. `open` notes the members' state; `close` flushes them, and says whether the time slice
@@ -53,6 +47,7 @@ interface ScrubModules extends RepairModules, ResumableScanModules {
    */
   readonly barrier: Pick<SyncBarrier, "close" | "open">;
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
+  readonly commits: Pick<CommitQueue, "addedShortLived" | "put">;
   readonly tombstoneGc: TombstoneGc;
 }
 
@@ -126,6 +121,7 @@ export class Scrub extends Worker {
   isUrgent = false;
   /** The runs of this worker that have ended, whether or not they completed a pass. */
   passes = 0;
+  readonly pace: CollectionPace;
   readonly #timeSliceMs: number;
   /** The stored progress of the passes that count as evidence. */
   readonly #evidence: ResumableScan<Evidence>;
@@ -135,7 +131,8 @@ export class Scrub extends Worker {
   #failedTimeSlices = 0;
   readonly #modules: ScrubModules;
   readonly #repairs: Repairs;
-  readonly #pacer: Pacer;
+  /** The current time slice cannot count as evidence. */
+  #isRepairOnly = false;
   /** A pass is about to begin, and so also serves any request that arrives now. */
   #isAboutToBegin = false;
   /** So far in this time slice, all replicas of every key were compared, and all differences were repaired. */
@@ -157,11 +154,7 @@ export class Scrub extends Worker {
     );
     this.#evidence = new ResumableScan("scrub-evidence", this, modules);
     this.#repairOnlyCursor = new ResumableScan("scrub", this, modules);
-    this.#pacer = new Pacer(this, {
-      clientLoad: modules.clientLoad,
-      isUrgent: () => this.isUrgent,
-      perSecond: () => (this.isUrgent ? Infinity : options.antiEntropyKeysPerSecond),
-    });
+    this.pace = new CollectionPace(this, options, { ...modules, isRequested: () => this.isUrgent });
   }
 
   /** Requests a pass. Called when a peer has reconnected, because either node may have missed writes. */
@@ -173,11 +166,14 @@ export class Scrub extends Worker {
     this.#isAboutToBegin = true;
     await this.#waitForReconnected();
     this.#isAboutToBegin = false;
+    this.pace.beginPass();
     while (!this.isStopped) {
+      this.#isRepairOnly = false;
       let end = await this.#evidenceTimeSlice();
       if (end === "no-evidence") end = await this.#repairOnlyTimeSlice();
       if (end === "at-last-key") break;
     }
+    this.pace.endPass();
     this.passes += 1;
     this.#modules.telemetry.metrics.antiEntropyWalks.with().add();
   }
@@ -241,6 +237,7 @@ export class Scrub extends Worker {
   }
 
   async #repairOnlyTimeSlice(): Promise<TimeSliceEnd> {
+    this.#isRepairOnly = true;
     const next = await this.#compareTimeSlice((await this.#repairOnlyCursor.load()) ?? START);
     if (!this.isStopped) await this.#repairOnlyCursor.save(next);
     if (next !== undefined) return "keys-left";
@@ -339,7 +336,8 @@ export class Scrub extends Worker {
     const responses = await this.#request(group, after);
     const tookMs = clock.now() - begun;
     const { keys, through } = await this.#compareResponses(group, responses);
-    await this.#pacer.pace(keys, tookMs);
+    const page = { records: keys, sharedBy: group.replicas.length, tookMs };
+    await (this.#isRepairOnly ? this.pace.paceAtBaseRate(page) : this.pace.pace(page));
     return through;
   }
 
@@ -432,7 +430,7 @@ export class Scrub extends Worker {
     const { clock, replicas } = this.#modules;
     const range = { bucket, partitionSegments, prefix: new Uint8Array(), after };
     // `withRecent` includes each record's recent write ids, in which replicas can differ too.
-    const request = { range, partitions, entriesMax: PAGE_KEYS, withRecent: true };
+    const request = { range, partitions, entriesMax: this.pace.pageRecords, withRecent: true };
     const deadline = clock.now() + PAGE_MS_MAX;
     const responseOf = (node: NodeId): Promise<ReplicaResponse<ListResponse>> =>
       new Promise((resolve) => {

@@ -8,7 +8,7 @@ import { rangeOf } from "../../cluster/resync/scan-server.ts";
 import type { Store } from "../../replica/store/store.ts";
 import { scanTrees } from "../../replica/store/trees/tree-scan.ts";
 import type { Trees } from "../../replica/store/trees/tree-store.ts";
-import type { AntiEntropyOptions } from "./scrub.ts";
+import { baseKeysPerSecond, type AntiEntropyOptions } from "./anti-entropy-options.ts";
 
 const EVERY_MS_MIN = 3_600_000;
 
@@ -33,7 +33,7 @@ export class TreeCheck extends Worker {
       isDisabled: options.antiEntropyKeysPerSecond === 0,
       onError: (err) => modules.telemetry.log.warn({ err }, "could not check a Merkle tree"),
     });
-    const perSecond = (): number => options.antiEntropyKeysPerSecond;
+    const perSecond = (): number => baseKeysPerSecond(options);
     this.#pacer = new Pacer(this, { isUrgent: () => false, perSecond });
     this.#scan = new ResumableScan("trees", this, modules.store);
     this.#modules = modules;

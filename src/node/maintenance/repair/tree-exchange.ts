@@ -9,7 +9,7 @@ import type { ClientLoad } from "../../background/client-load.ts";
 import { Pacer } from "../../background/pacer.ts";
 import { Worker } from "../../background/worker.ts";
 import { requestPeer } from "../../cluster/request-peer.ts";
-import type { AntiEntropyOptions } from "./scrub.ts";
+import { baseKeysPerSecond, type AntiEntropyOptions } from "./anti-entropy-options.ts";
 import { RecordPuller, type Difference, type RecordPullerModules } from "./record-puller.ts";
 import { TreeDescent, type KnownDifferences } from "./tree-descent.ts";
 import { TreeReader } from "./tree-reader.ts";
@@ -28,7 +28,7 @@ const OVERLOADED_MS_MAX = 600_000;
  * `overloaded` meanwhile, because they would mostly list the keys that it lacks itself.
  */
 const CATCHING_UP_KEYS = 1_000;
-/** Keys are repaired at up to this multiple of `antiEntropyKeysPerSecond`, the scrub's rate. */
+/** Keys are repaired at up to this multiple of the scrub's base rate. */
 const REPAIR_PACE = 100;
 /**
  * A routine round lists keys at up to this multiple of the scrub's rate. After tombstones were collected, many trees
@@ -109,7 +109,7 @@ export class TreeExchange extends Worker {
     this.#options = options;
     this.#modules = modules;
     // A rate of 0 disables the automatic rounds. One that an operator requests then has no rate limit.
-    const perSecond = (): number => options.antiEntropyKeysPerSecond || Infinity;
+    const perSecond = (): number => baseKeysPerSecond(options) || Infinity;
     this.#pacer = new Pacer(this, {
       clientLoad: modules.clientLoad,
       // Even for a routine round, to which the pacer would otherwise leave only a tenth of the time.

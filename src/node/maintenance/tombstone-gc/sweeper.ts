@@ -21,22 +21,22 @@ import type { KvRecord } from "../../../core/version/record.ts";
 import type { BaseModules } from "../../../ports/base-modules.ts";
 import type { MetadataStorage } from "../../../ports/storage.ts";
 import type { ClientLoad } from "../../background/client-load.ts";
-import { Pacer } from "../../background/pacer.ts";
 import { ResumableScan } from "../resumable-scan.ts";
 import { Worker } from "../../background/worker.ts";
 import type { CommitQueue } from "../../replica/store/commit-queue.ts";
 import type { MaintenanceTask } from "../../replica/store/commit-requests.ts";
 import { nextMetadataPage, type KeyCursor } from "../../replica/metadata-pages.ts";
+import { CollectionPace } from "./collection-pace.ts";
 import type { TombstoneGc, TombstoneGcOptions } from "./tombstone-gc.ts";
 import { bucketWatermark, retainsTombstones, type Mirror } from "../../../core/mirror/mirror.ts";
 import { assert } from "../../../core/assert.ts";
 
-/** Pages are small because processing one blocks the event loop. */
-const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
+/** A page ends early once it has this many bytes for each record that it may have. */
+const PAGE_BYTES_PER_RECORD = 1_024;
 
 interface SweeperModules extends BaseModules {
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
-  readonly commits: Pick<CommitQueue, "maintain" | "put">;
+  readonly commits: Pick<CommitQueue, "addedShortLived" | "maintain" | "put">;
   /** The cluster GC watermark (see `TombstoneGc`). */
   readonly clusterWatermarkNow: () => HlcTimestamp;
   readonly clusterConfig: () => Pick<ClusterConfig, "buckets" | "mirrors" | "removed" | "version">;
@@ -108,9 +108,8 @@ export interface SweepRequest {
  * Skipping a record only delays its deletion, so a sweep can resume from its stored cursor after a restart.
  */
 export class Sweeper extends Worker {
-  readonly #options: TombstoneGcOptions;
+  readonly pace: CollectionPace;
   readonly #modules: SweeperModules;
-  readonly #pacer: Pacer;
   readonly #scan: ResumableScan<Cursor>;
   /**
    * The GC watermark and the configuration version of the last complete sweep. Removed buckets are tracked by version,
@@ -130,12 +129,9 @@ export class Sweeper extends Worker {
       isDisabled: options.forgetAfterMs === 0,
       onError: (err) => modules.telemetry.log.warn({ err }, "tombstone garbage collection failed"),
     });
-    this.#options = options;
     this.#modules = modules;
-    const isUrgent = (): boolean => this.#currentRequest !== undefined;
-    const perSecond = (): number =>
-      isUrgent() ? Infinity : Math.max(1, this.#options.antiEntropyKeysPerSecond);
-    this.#pacer = new Pacer(this, { clientLoad: modules.clientLoad, isUrgent, perSecond });
+    const isRequested = (): boolean => this.#currentRequest !== undefined;
+    this.pace = new CollectionPace(this, options, { ...modules, isRequested });
     this.#scan = new ResumableScan("sweep", this, modules);
   }
 
@@ -181,8 +177,11 @@ export class Sweeper extends Worker {
     if (!isDue) return;
     const range = { after: recordKeyPrefix(0), before: recordKeyPrefix(PARTITION_COUNT) };
     const first = { watermark: clusterWatermark, version, retained: [], hasGaps: false };
+    this.pace.beginPass();
     const swept = await this.#scan.run(first, async (cursor) => {
-      const { entries, after } = await nextMetadataPage(storage, range, PAGE, cursor);
+      const entriesMax = this.pace.pageRecords;
+      const page = { entriesMax, bytesMax: entriesMax * PAGE_BYTES_PER_RECORD };
+      const { entries, after } = await nextMetadataPage(storage, range, page, cursor);
       // A sweep can take a day, during which the watermark rises.
       const watermark = Math.max(clusterWatermark, clusterWatermarkNow()) as HlcTimestamp;
       const retained: Retained = new Map(cursor.retained);
@@ -192,12 +191,13 @@ export class Sweeper extends Worker {
       cursor.hasGaps ||= failures > 0 || watermark < cursor.watermark;
       cursor.retained = [...retained];
       cursor.after = after;
-      await this.#pacer.pace(entries.length);
+      await this.pace.pace({ records: entries.length, collected });
       // Continue if there are more pages, unless an operator has requested a new sweep.
       return after !== undefined && this.#nextRequest === undefined;
     });
     // The sweep was stopped, or was cut short by an operator's request.
     if (swept === undefined || swept.after !== undefined) return;
+    this.pace.endPass();
     this.#retained = new Map(swept.retained);
     // An incomplete sweep is not recorded, so the next run repeats it even if nothing has changed.
     if (swept.hasGaps) return;

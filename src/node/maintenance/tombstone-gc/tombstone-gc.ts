@@ -34,8 +34,8 @@ const DELIVERY_MS_MIN = 1_000;
 export interface TombstoneGcOptions {
   /** The minimum age at which a tombstone is collected. 0 disables tombstone garbage collection. */
   readonly forgetAfterMs: number;
-  /** The rate of the scrub. 0 disables it, and so tombstone GC too. */
-  readonly antiEntropyKeysPerSecond: number;
+  /** The rate limit of the scrub and the sweep, if there is one. 0 disables the scrub, and so tombstone GC too. */
+  readonly antiEntropyKeysPerSecond: number | undefined;
   readonly requestTimeoutMaxMs: number;
   readonly heartbeatEveryMs: number;
 }

@@ -1,10 +1,16 @@
-import { expiriesUntil, expiryKey, recordOfExpiry } from "../../../core/changes/log-key.ts";
+import {
+  EXPIRIES_RANGE,
+  expiryBound,
+  expiryKey,
+  parseExpiryKey,
+} from "../../../core/changes/log-key.ts";
 import { latin1Text, EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import { timestampOfMs } from "../../../core/hlc.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
 import { parseRecordKey, recordKeysOf, type RecordKey } from "../../../core/record-key.ts";
 import { decodeMetadataRecord } from "../../../core/version/metadata-record.ts";
+import { expiryTimesOf } from "../../../core/version/record.ts";
 import { isExpired } from "../../../core/version/version.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { MetadataStorage, StorageWrite } from "../../../ports/storage.ts";
@@ -31,13 +37,18 @@ export interface ExpiriesModules {
 
 /**
  * Adds a change log entry when a value expires in a bucket that has a change feed. An expiry writes nothing, so
- * subscribers would otherwise never learn of it. Each write of a value with a TTL also adds an entry to the expiry
+ * subscribers would otherwise never learn of it. Each value with a TTL has an entry in the expiry
  * index, which is sorted by time. `LogKeeper` calls this class every second to turn the due index entries into log
  * entries.
  */
 export class Expiries {
   readonly #modules: ExpiriesModules;
   #loggedUpToMs: number | undefined;
+  /**
+   * No entry of the index is earlier, except those that `ChangeLog.takeEarliestExpiryMs` has yet to report. Scans begin
+   * here, because LevelDB would otherwise step over all deleted entries every second, until it has compacted them.
+   */
+  #earliestMs = 0;
 
   constructor(modules: ExpiriesModules) {
     this.#modules = modules;
@@ -83,19 +94,31 @@ export class Expiries {
   }
 
   async #logExpired(): Promise<void> {
-    const { clock, commits, isEnding, storage, stored } = this.#modules;
-    for (;;) {
-      const nowMs = clock.wallMs();
-      const { entries, ended } = await storage.scan(expiriesUntil(nowMs), PAGE);
-      if (entries.length === 0) return;
-      const keys = recordKeysIn(entries);
-      const found = await stored.getMetadata(keys);
-      const expired = keys.filter((_, at) => mayHaveExpired(found[at], nowMs));
-      const removals = entries.map(({ key }) => ({ key, value: undefined }));
-      await commits.put({ kind: "expiry", expired, writes: [...removals, loggedUpToWrite(nowMs)] });
-      this.#loggedUpToMs = nowMs;
-      if (ended || isEnding()) return;
+    const { changeLog, clock, isEnding, storage } = this.#modules;
+    this.#earliestMs = Math.min(this.#earliestMs, changeLog.takeEarliestExpiryMs());
+    // Fixed, so that a steady stream of expiries does not keep the caller from its other work.
+    const nowMs = clock.wallMs();
+    if (nowMs < this.#earliestMs) return;
+    const before = expiryBound(nowMs + 1);
+    const due = { after: expiryBound(this.#earliestMs), before };
+    for await (const entries of metadataPages(storage, due, PAGE)) {
+      if (entries.length > 0) await this.#log(entries, nowMs);
+      if (isEnding()) return;
     }
+    const { keys, damaged } = await storage.scanKeys({ ...EXPIRIES_RANGE, after: before }, 1);
+    const nextMs = keys[0] === undefined ? Infinity : parseExpiryKey(keys[0])?.expiresAt;
+    this.#earliestMs = damaged ? nowMs : (nextMs ?? nowMs);
+  }
+
+  /** Replaces due entries of the index with entries of the log. */
+  async #log(entries: readonly { readonly key: Uint8Array }[], nowMs: number): Promise<void> {
+    const { commits, stored } = this.#modules;
+    const keys = recordKeysIn(entries);
+    const found = await stored.getMetadata(keys);
+    const expired = keys.filter((_, at) => mayHaveExpired(found[at], nowMs));
+    const removals = entries.map(({ key }) => ({ key, value: undefined }));
+    await commits.put({ kind: "expiry", expired, writes: [...removals, loggedUpToWrite(nowMs)] });
+    this.#loggedUpToMs = nowMs;
   }
 
   /**
@@ -106,6 +129,7 @@ export class Expiries {
    */
   async #index(bucket: BucketName, loggedUpToMs: number): Promise<boolean> {
     const { commits, isEnding, storage } = this.#modules;
+    this.#earliestMs = 0;
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {
       for await (const page of metadataPages(storage, recordKeysOf(partition, bucket), PAGE)) {
         const found = page.flatMap(({ key, value }) => expiriesOf(key, value));
@@ -127,7 +151,7 @@ export class Expiries {
 function recordKeysIn(entries: readonly { readonly key: Uint8Array }[]): readonly RecordKey[] {
   const keys = new Map<string, RecordKey>();
   for (const entry of entries) {
-    const key = recordOfExpiry(entry.key);
+    const key = parseExpiryKey(entry.key)?.key;
     if (key !== undefined) keys.set(latin1Text(key), key);
   }
   return [...keys.values()];
@@ -156,7 +180,5 @@ function expiriesOf(key: Uint8Array, value: Uint8Array): readonly Expiry[] {
   const recordKey = parseRecordKey(key);
   const decoded = recordKey && decodeMetadataRecord(recordKey, value);
   if (recordKey === undefined || decoded?.kind !== "metadata") return [];
-  return decoded.record.versions.flatMap(({ content, expiresAt }) =>
-    content === undefined || expiresAt === undefined ? [] : [{ key: recordKey, expiresAt }],
-  );
+  return expiryTimesOf(decoded.record).map((expiresAt) => ({ key: recordKey, expiresAt }));
 }

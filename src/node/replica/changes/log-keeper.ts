@@ -18,8 +18,8 @@ import { hasOnlyKeys, type BucketLog } from "../store/change-log.ts";
 
 /** The interval between checks for expired values. */
 const POLL_MS = 1_000;
-/** Pages are small because processing one blocks the event loop. */
-const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
+/** Trimming must delete entries faster than a batch of client writes adds them. */
+const PAGE = { entriesMax: 2_000, bytesMax: 256 * 1024 };
 /** The entries kept, for all buckets together. A subscriber that is further behind restarts from a snapshot. */
 const ENTRIES_MAX = 5_000_000;
 /** The log is checked for trimming after this many new entries. */
@@ -176,7 +176,7 @@ export class LogKeeper extends Worker {
       });
       const writes = old.map(({ key }) => ({ key, value: undefined }));
       if (writes.length > 0) await commits.put({ kind: "local", writes });
-      else range = { ...range, after: changesEnd(bucket) };
+      range = { ...range, after: old.at(-1)?.key ?? changesEnd(bucket) };
     }
   }
 }

@@ -13,7 +13,7 @@ import {
   recordKeysOf,
   type RecordKey,
 } from "../../../core/record-key.ts";
-import type { KvRecord } from "../../../core/version/record.ts";
+import { expiryTimesOf, type KvRecord } from "../../../core/version/record.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Storage, StorageWrite } from "../../../ports/storage.ts";
 import type { KeyCommit } from "./key-commit.ts";
@@ -52,7 +52,27 @@ interface State {
   readonly copied: Readonly<Record<string, HlcTimestamp>>;
   /** A sparse index from timestamps to entry numbers, for subscribers that resume by timestamp. */
   readonly marks: readonly LogMark[];
+  /**
+   * Absent if the expiry index may have rows of replaced values. Releases up to 0.10.0 leave such rows, and also drop
+   * this field, so the index is cleaned up again after a rollback.
+   */
+  readonly cleanups?: Cleanups;
 }
+
+/** The numbers of the last cleanup of the expiry index that was requested, and of the last that was completed. */
+interface Cleanups {
+  readonly requested: number;
+  readonly completed: number;
+}
+
+export interface CleanupRequest {
+  readonly number: number;
+  /** The rows of buckets with a change feed must be checked too. */
+  readonly includesFeeds: boolean;
+}
+
+const NEVER_CLEANED: Cleanups = { requested: 1, completed: 0 };
+const CLEAN: Cleanups = { requested: 1, completed: 1 };
 
 interface StagedEntries {
   readonly writes: readonly StorageWrite[];
@@ -63,6 +83,7 @@ interface StagedEntries {
 /** What a commit does to a key. */
 type Change = Pick<KeyCommit, "isCopy" | "isVisibleChange" | "key" | "merged"> & {
   readonly isMirrored?: boolean;
+  readonly replacedExpiries?: readonly number[];
 };
 
 const NOTHING: StagedEntries = { writes: [], sync: false };
@@ -76,8 +97,11 @@ interface ChangeLogModules {
 /**
  * Logs which keys change on this replica, in the buckets that have a change feed. The commit queue calls `stage` for
  * every batch, so an entry is stored atomically with its record. An entry has only a number and the key. `LogReader`
- * serves the entries to subscribers, and `LogKeeper` truncates the logs. `stage` also fills the expiry index, which
- * lists keys by when their TTL ends, so that expiries can be logged too. See docs/design/009-changes.md.
+ * serves the entries to subscribers, and `LogKeeper` truncates the logs. See docs/design/009-changes.md.
+ *
+ * `stage` also maintains the expiry index, which lists keys by when their TTL ends, so that expiries can be logged too.
+ * Invariant: in a bucket with a feed, every stored value whose expiry has yet to be logged has a row. A row is deleted
+ * before it is due only in a batch that leaves its key without a value of that expiry time, or its bucket without a feed.
  *
  * What must hold: an entry number is never used twice, even after a power loss has undone entries without fsync. A
  * subscriber that has read up to 500 resumes at 501, and would miss a new change that got the number 499. So numbers
@@ -89,6 +113,8 @@ interface ChangeLogModules {
  * this log then serves only subscribers that already have everything up to 200 ({@link unloggedUpTo}).
  */
 export class ChangeLog {
+  /** Called when {@link pendingCleanup} has changed. */
+  onCleanupNeeded: () => void = () => {};
   readonly #modules: ChangeLogModules;
   readonly #logged: Map<BucketName, BucketLog>;
   readonly #skippedByPartition: Map<number, HlcTimestamp>;
@@ -98,6 +124,9 @@ export class ChangeLog {
    * entries for it. After a restart no such batch is left, so all are ready.
    */
   readonly #ready: Set<BucketName>;
+  #cleanups: Cleanups;
+  /** The earliest expiry time of the rows that were staged since the last stored batch, and of those stored. */
+  readonly #earliestExpiryMs = { staged: Infinity, stored: Infinity };
   #skippedUpTo: HlcTimestamp;
   #reservedTo: number;
   /** The value on disk. It is behind `#reservedTo` until a batch with the new state has succeeded. */
@@ -119,6 +148,7 @@ export class ChangeLog {
     );
     this.#marks = new LogMarks(state.marks, this.#timestampUpperBound());
     this.#ready = new Set(this.#logged.keys());
+    this.#cleanups = state.cleanups ?? NEVER_CLEANED;
     this.#skippedUpTo = state.skipped;
     this.#storedReservedTo = state.lease;
     this.#reservedTo = state.lease;
@@ -133,7 +163,7 @@ export class ChangeLog {
     // after entries were numbered, and a fixed start would then repeat their numbers.
     const lease = modules.clock.wallMs();
     const nothing = { lease, buckets: {}, skipped: NO_TIMESTAMP, copied: {}, marks: [] };
-    const state = bytes === undefined ? nothing : parseState(bytes);
+    const state = bytes === undefined ? { ...nothing, cleanups: CLEAN } : parseState(bytes);
     return new ChangeLog(modules, state);
   }
 
@@ -161,6 +191,30 @@ export class ChangeLog {
   /** Called once the state that lists these buckets is stored, and therefore all earlier batches are too. */
   onReady(names: readonly BucketName[]): void {
     for (const name of names) if (this.#logged.has(name)) this.#ready.add(name);
+  }
+
+  /** The work that `ExpiryCleanup` has to do; undefined if the expiry index has no stale rows. */
+  get pendingCleanup(): CleanupRequest | undefined {
+    const { requested, completed } = this.#cleanups;
+    return completed < requested
+      ? { number: requested, includesFeeds: completed === 0 }
+      : undefined;
+  }
+
+  /** @returns the state to store */
+  onCleanedUp({ number, includesFeeds }: CleanupRequest): StorageWrite {
+    const { requested, completed } = this.#cleanups;
+    // A scan that was interrupted by a rollback has an outdated request, which must not settle the current one.
+    const isCurrent = number <= requested && includesFeeds === (completed === 0);
+    if (isCurrent) this.#cleanups = { requested, completed: Math.max(completed, number) };
+    return this.#stateWrite();
+  }
+
+  /** The earliest expiry time that commits have added to the index since the last call; Infinity if there is none. */
+  takeEarliestExpiryMs(): number {
+    const { stored } = this.#earliestExpiryMs;
+    this.#earliestExpiryMs.stored = Infinity;
+    return stored;
   }
 
   setWatermarkOfOthers(othersWatermark: () => HlcTimestamp): void {
@@ -216,6 +270,10 @@ export class ChangeLog {
       if (buckets.get(name)?.changesSince !== undefined) continue;
       hasChanged = this.#logged.delete(name);
       this.#ready.delete(name);
+    }
+    if (hasChanged) {
+      this.#cleanups = { ...this.#cleanups, requested: this.#cleanups.requested + 1 };
+      this.onCleanupNeeded();
     }
     for (const [name, { changesSince: since }] of buckets) {
       if (since === undefined || this.#logged.get(name)?.since === since) continue;
@@ -275,8 +333,10 @@ export class ChangeLog {
     metadata: readonly Pick<StagedEntries, "writes">[],
   ): StagedEntries {
     this.#stagedReservedTo = undefined;
-    if (this.#logged.size === 0) return NOTHING;
+    if (this.#logged.size === 0 && this.pendingCleanup === undefined) return NOTHING;
     const writes: StorageWrite[] = [];
+    for (const commit of commits) this.#stageExpiries(commit, writes);
+    if (this.#logged.size === 0) return { writes, sync: false };
     const now = timestampOfMs(this.#modules.clock.wallMs());
     const othersWatermark = this.#watermarkOfOthers();
     let skipped = this.#skippedUpTo;
@@ -285,7 +345,6 @@ export class ChangeLog {
       if (!isVisibleChange || merged === undefined || wasNeverWritten(merged)) continue;
       const bucket = bucketOfRecordKey(key);
       if (!this.#logged.has(bucket)) continue;
-      writes.push(...expiriesOf(key, merged));
       const isLww = merged.mode === "lww";
       const mirror = this.#mirrorOf(bucket);
       // Skip a copied version that is so old that the other replicas have logged it. In a bucket that receives mirrored
@@ -322,6 +381,30 @@ export class ChangeLog {
   stored(): void {
     this.#end = this.#lastAssigned;
     this.#storedReservedTo = this.#stagedReservedTo ?? this.#storedReservedTo;
+    const earliest = this.#earliestExpiryMs;
+    earliest.stored = Math.min(earliest.stored, earliest.staged);
+    earliest.staged = Infinity;
+  }
+
+  /** Appends the writes that make the key's rows in the expiry index match its new record. */
+  #stageExpiries(
+    { isVisibleChange, key, merged, replacedExpiries }: Change,
+    writes: StorageWrite[],
+  ): void {
+    const times = expiryTimesOf(merged);
+    if (times.length === 0 && (replacedExpiries?.length ?? 0) === 0) return;
+    const isLogged = this.#logged.has(bucketOfRecordKey(key));
+    // Without a feed the key has no rows, except those that await a cleanup.
+    if (!isLogged && this.pendingCleanup === undefined) return;
+    for (const expiresAt of replacedExpiries ?? []) {
+      const isNeeded = isLogged && times.includes(expiresAt);
+      if (!isNeeded) writes.push({ key: expiryKey(expiresAt, key), value: undefined });
+    }
+    if (!isLogged || !isVisibleChange) return;
+    for (const expiresAt of times) {
+      writes.push({ key: expiryKey(expiresAt, key), value: EMPTY_BYTES, replacedBytes: 0 });
+      this.#earliestExpiryMs.staged = Math.min(this.#earliestExpiryMs.staged, expiresAt);
+    }
   }
 
   #entry(
@@ -352,6 +435,7 @@ export class ChangeLog {
       skipped: this.#skippedUpTo,
       copied: Object.fromEntries(this.#skippedByPartition),
       marks: this.#marks.all,
+      cleanups: this.#cleanups,
     };
     return { key: STATE_KEY, value: encodeMeta(STATE_KEY, state) };
   }
@@ -360,18 +444,6 @@ export class ChangeLog {
 /** A Paxos promise or a transaction's lock creates a record for such a key. Logging that would report a delete. */
 function wasNeverWritten(record: KvRecord): boolean {
   return record.mode === "strong" && !record.hasValue;
-}
-
-const NO_EXPIRIES: readonly StorageWrite[] = [];
-
-/** The entries of the expiry index for a record, through which subscribers learn when its values expire. */
-function expiriesOf(key: RecordKey, record: KvRecord): readonly StorageWrite[] {
-  if (record.mode === "lww" && !record.expires) return NO_EXPIRIES;
-  return record.versions.flatMap(({ content, expiresAt }) =>
-    content === undefined || expiresAt === undefined
-      ? []
-      : [{ key: expiryKey(expiresAt, key), value: EMPTY_BYTES, replacedBytes: 0 }],
-  );
 }
 
 /**

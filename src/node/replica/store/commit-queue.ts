@@ -154,6 +154,8 @@ type ProposedWrite = Pick<QueuedWrite, "record"> & Partial<Pick<QueuedWrite, "ke
 export class CommitQueue {
   /** Whether the key's bucket accepts records. The node sets it before the first write. */
   acceptsRecords: (key: RecordKey) => boolean = () => true;
+  /** How many records have become short-lived since the start, which tombstone GC must keep pace with. */
+  addedShortLived = 0;
   /** The bytes stored of each bucket with a quota. Every commit updates them. */
   readonly sizes: StoredSizes;
   readonly mirrorGate: MirrorGate;
@@ -565,6 +567,7 @@ export class CommitQueue {
     const { key, merged } = commit;
     if (commit.isConfirmed && commit.isChanged)
       this.sizes.changed(key, merged, commit.replacedCharge);
+    this.addedShortLived += commit.addedShortLived;
     if (commit.endsQuarantine) quarantine.release(key);
     if (commit.isVisibleChange) this.#notifyListeners(key);
     // Quarantined records are not cached, and the tombstones of a bulk delete would push out live ones.

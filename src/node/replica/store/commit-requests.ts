@@ -28,6 +28,8 @@ export interface QueuedWrite {
   next?(stored: KvRecord | undefined): KvRecord | undefined;
   /** Writes the record even if it is unchanged. */
   readonly rewrites?: boolean;
+  /** The expiry time of a row of the expiry index, which is deleted unless the resulting record needs it. */
+  readonly staleExpiry?: number;
   readonly durability: Durability;
   /** A client write, as opposed to a repair or a copy from other replicas. */
   readonly isClientWrite?: boolean;
@@ -106,6 +108,11 @@ export type MaintenanceTask = { readonly key: RecordKey } & (
   | {
       /** Writes the record unchanged, which deletes what it no longer needs: an index entry or a separate value. */
       readonly kind: "rewrite";
+    }
+  | {
+      /** Deletes the key's row of this time from the expiry index, unless the record needs it at commit time. */
+      readonly kind: "unindex";
+      readonly expiresAt: number;
     }
   | {
       /** Ends the quarantine of a damaged record. `record` is what enough peers hold; undefined if they have none. */
@@ -194,6 +201,8 @@ export function queuedMaintenanceOf(
       return { ...common, next: (stored) => afterCorrection(stored, task) };
     case "rewrite":
       return { ...common, next: (stored) => stored, rewrites: true };
+    case "unindex":
+      return { ...common, next: (stored) => stored, staleExpiry: task.expiresAt };
     case "restore":
       return { ...common, record: task.record, isRestore: true, deadline: task.deadline };
   }

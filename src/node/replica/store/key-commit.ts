@@ -3,9 +3,13 @@ import { APPLIED, type ReplicaResponse } from "../../../core/response.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../../core/hlc.ts";
 import { recordHash } from "../../../core/merkle/record-hash.ts";
 import { partitionOfRecordKey, type RecordKey } from "../../../core/record-key.ts";
-import { isCollectable, isExpiredEverywhere } from "../../../core/version/gc-eligibility.ts";
+import {
+  isCollectable,
+  isExpiredEverywhere,
+  isShortLived,
+} from "../../../core/version/gc-eligibility.ts";
 import { merge } from "../../../core/version/merge.ts";
-import type { KvRecord } from "../../../core/version/record.ts";
+import { expiryTimesOf, type KvRecord } from "../../../core/version/record.ts";
 import { correctedBy, staleSiblings } from "../../../core/version/stale-siblings.ts";
 import { keyTextOf, type KeyText } from "../../../core/version/strong/intent.ts";
 import { unconfirmedBytes } from "../../../core/version/unconfirmed.ts";
@@ -21,6 +25,7 @@ import { chargeOf, type Charge } from "../../../core/usage/quota.ts";
 import type { WriteHistory } from "./history/write-history.ts";
 
 const DAMAGED: ReplicaResponse<"applied"> = { kind: "refused", reason: "damaged-record" };
+const NO_TIMES: readonly number[] = [];
 const FENCED: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired" };
 
 /**
@@ -70,6 +75,10 @@ export class KeyCommit {
   replacedHash: number | undefined;
   /** What the stored record counts towards a quota; undefined if it is corrupt or is not counted. */
   replacedCharge: Charge | undefined;
+  /** The times for which the expiry index may have rows of this key that `merged` does not need. */
+  replacedExpiries: readonly number[] = NO_TIMES;
+  /** 1 if the record has become short-lived (`isShortLived`), -1 if it has ceased to be, and otherwise 0. */
+  addedShortLived = 0;
   /** Only the stored record's metadata was merged, but its values may survive. Merge again with the full record. */
   needsValues = false;
   /** The changes to the indexes of leases and of intents, if `merged` needs any. */
@@ -113,7 +122,7 @@ export class KeyCommit {
     if (before !== undefined && this.merged === undefined)
       assert(this.writers.some(mayRemove), "merging a write never removes a record");
     this.#describeChange(before);
-    this.needsValues = needsUnreadValues(stored, this.merged);
+    this.needsValues = !this.#isIndexOnly && needsUnreadValues(stored, this.merged);
   }
 
   /** Keeps what the storage, the Merkle trees and the quotas need to know of the stored record. */
@@ -161,6 +170,12 @@ export class KeyCommit {
     if (isRewritten) this.#replacedBytes = undefined;
     this.isChanged = this.merged !== before || this.endsQuarantine || isRewritten;
     this.isVisibleChange = this.isChanged && !isSameToReaders(before, this.merged);
+    this.addedShortLived = this.isVisibleChange ? addedShortLived(before, this.merged) : 0;
+    this.replacedExpiries = this.isVisibleChange ? expiryTimesOf(before) : NO_TIMES;
+    // A quarantined key keeps its rows, because it is unknown which ones its corrupt record needs.
+    for (const { staleExpiry } of this.writers)
+      if (staleExpiry !== undefined && !this.#wasQuarantined)
+        this.replacedExpiries = [...this.replacedExpiries, staleExpiry];
     const indexed = isRewritten ? "unknown" : before;
     this.indexWrites = this.isChanged ? indexWritesOf(this.key, indexed, this.merged) : undefined;
   }
@@ -251,6 +266,11 @@ export class KeyCommit {
     return writers[0]?.isGrouped === true && merged?.mode === "lww" && merged.isDeleted;
   }
 
+  /** Only rows of the expiry index are deleted. `merged` may then lack its values, and must not be written. */
+  get #isIndexOnly(): boolean {
+    return this.writers.every(isUnindex);
+  }
+
   get endsQuarantine(): boolean {
     return this.#wasQuarantined && this.writers.some(({ isRestore }) => isRestore);
   }
@@ -270,6 +290,10 @@ export class KeyCommit {
   get write(): StorageWrite | undefined {
     const { key, merged } = this;
     const replacedBytes = this.#replacedBytes;
+    if (this.#isIndexOnly) {
+      assert(!this.isChanged, "deleting a row of the expiry index changes no record");
+      return undefined;
+    }
     if (merged === undefined)
       return this.isChanged ? { key, value: undefined, replacedBytes } : undefined;
     return {
@@ -309,6 +333,16 @@ function needsUnreadValues(stored: Mergeable, merged: KvRecord | undefined): boo
 /** Whether `merged` keeps nothing of `before` except its list of recent writes, so the old value need not be read. */
 function replaces(merged: KvRecord | undefined, before: KvRecord): boolean {
   return merged === undefined || (merged.mode === "lww" && merged.timestamp > before.timestamp);
+}
+
+/** The removal of a record does not count. */
+function addedShortLived(before: KvRecord | undefined, after: KvRecord | undefined): number {
+  if (after === undefined) return 0;
+  return Number(isShortLived(after)) - Number(before !== undefined && isShortLived(before));
+}
+
+function isUnindex({ staleExpiry }: QueuedWrite): boolean {
+  return staleExpiry !== undefined;
 }
 
 function mayRemove(writer: QueuedWrite): boolean {

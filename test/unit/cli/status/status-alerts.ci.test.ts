@@ -83,6 +83,10 @@ const ALERTS: Readonly<Record<string, Case>> = {
     /problem: the rebalance cannot copy/,
   ],
   KvTombstoneGcStalled: [{ n3: { tombstoneGc: GC } }, /note: tombstone garbage collection/],
+  KvTombstoneGcBehind: [
+    { n3: { tombstoneGc: { ...GC, behind: { deathsPerSecond: 900, keysPerSecondMax: 500 } } } },
+    /problem: tombstone garbage collection on n3 cannot keep pace with 900 /,
+  ],
   KvOverloaded: [
     {
       c1: { load: { refusedPerSecond: 50, saturated: [] } },
