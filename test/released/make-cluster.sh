@@ -130,6 +130,8 @@ if [ $mirrors ]; then
   for key in user/1/a user/1/b user/1/c user/2/a; do kv put $key $key -b orders; done
   kv bucket create limited --quota-bytes 20000
   large q 20000 | kv put full - -b limited
+  # A retry of a busy key's write needs replicas that have known its write ids for a minute since the rebalances.
+  sleep 70
   for mode in lww siblings strong; do
     kv bucket create busy-$mode --mode $mode
     # Every fifth write is applied by its retry, as if the first attempt had been lost.
