@@ -62,6 +62,7 @@ const RELEASE_0_6 = { commit: "6ab6a233", version: "0.6.0" };
 const RELEASE_0_7 = { commit: "28874f22", version: "0.7.0" };
 const RELEASE_0_8 = { commit: "660da3d7", version: "0.8.0" };
 const RELEASE_0_9 = { commit: "3ee631f1", version: "0.9.0" };
+const RELEASE_0_10 = { commit: "c15eb92e", version: "0.10.0" };
 /** From 0.4.0 on, the cluster also has a bucket with a change feed. */
 const CONTENTS_WITH_FEED = {
   ...CLUSTER_CONTENTS,
@@ -97,6 +98,7 @@ export const COMMITS_IN_CI: readonly string[] = [
   RELEASE_0_7.commit,
   RELEASE_0_8.commit,
   RELEASE_0_9.commit,
+  RELEASE_0_10.commit,
 ];
 /** A time after all stored writes, at which the stored cursor has not yet expired. */
 const RESUME_AT = Date.UTC(2025, 0);
@@ -123,7 +125,7 @@ export function testReleasedData(includes: (commit: string) => boolean): void {
         expected: CONTENTS_WITH_FEED,
         extraBuckets: ["leases"],
       },
-      ...[RELEASE_0_7, RELEASE_0_8, RELEASE_0_9].map(({ commit, version }) => ({
+      ...[RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_10].map(({ commit, version }) => ({
         commit,
         final: version,
         single: 2,
@@ -166,6 +168,7 @@ export function testReleasedData(includes: (commit: string) => boolean): void {
       { ...RELEASE_0_7, expected: CONTENTS_0_7 },
       { ...RELEASE_0_8, expected: CONTENTS_0_7 },
       { ...RELEASE_0_9, expected: CONTENTS_0_7 },
+      { ...RELEASE_0_10, expected: CONTENTS_0_7 },
     ]),
   )(
     "a full and an incremental backup of $version are restored completely",
