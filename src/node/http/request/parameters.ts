@@ -146,6 +146,11 @@ const DURATION_ADVICE: ReadonlyMap<string, string> = new Map([
   ["wait", ": use timeout to set how long to wait"],
   ["lease", ": use ttl to set its length, as in ?lease&ttl=10"],
 ]);
+/**
+ * As milliseconds this is in 1973, and as seconds in the year 5138. So a lower number is in the wrong unit, or is a
+ * duration, and would replace the key's value with one that has already expired.
+ */
+const EXPIRES_BY_MIN = 100_000_000_000;
 const ATTEMPT_MAX = 1_000;
 const REQUEST_ID = /^[A-Za-z0-9._:-]{1,64}$/;
 /** The `version` of a sibling: the writer's id, a hyphen, and the timestamp. */
@@ -212,6 +217,8 @@ function splitQuery(query: string, kind: RequestKind): ReadonlyMap<string, strin
     : QUERY_NAMES[kind];
   const values = new Map<string, string>();
   for (const pair of query.split("&")) {
+    // URLs that are built by appending have empty parts, which the URL Standard skips too.
+    if (pair === "") continue;
     const [name = "", value = "", ...rest] = pair.split("=");
     if (!allowed.includes(name) || rest.length > 0) {
       throw new KvError(
@@ -329,8 +336,14 @@ function parseKeepTtl(values: ReadonlyMap<string, string>): true | undefined {
 
 function parseExpiresBy(values: ReadonlyMap<string, string>): number | undefined {
   const ms = parseInteger("expiresBy", values.get("expiresBy"));
-  if (ms === undefined || (ms >= 0 && values.has("ttl"))) return ms;
-  throw new KvError("parameter-invalid", "expiresBy takes Unix milliseconds, and needs a ttl");
+  if (ms === undefined) return undefined;
+  if (!values.has("ttl"))
+    throw new KvError("parameter-invalid", "expiresBy takes Unix milliseconds, and needs a ttl");
+  if (ms >= EXPIRES_BY_MIN) return ms;
+  throw new KvError(
+    "parameter-invalid",
+    `expiresBy must be a Unix time in milliseconds, at least ${EXPIRES_BY_MIN}, not ${ms}: multiply a time in seconds by 1000`,
+  );
 }
 
 /** A prefix that is longer than any key is a mistake. */

@@ -917,7 +917,7 @@ function requestWith(
 ): RequestOverrides | undefined {
   const overrides = { bucket: "siblings", key: "of parameters" };
   if (name === "wait") return { ...overrides, query: "?wait&timeout=1" };
-  if (name === "expiresBy") return { ...overrides, query: "?expiresBy=1&ttl=1" };
+  if (name === "expiresBy") return { ...overrides, query: `?expiresBy=${example}&ttl=1` };
   if (name === "lease") {
     const headers = id.startsWith("putKey") ? { "If-Match": "*" } : {};
     return { ...overrides, query: "?lease&ttl=1", headers };

@@ -78,8 +78,6 @@ describe("the query string", () => {
     ["get", "R=1", "takes r, timeout, version"],
     ["get", "%72=1", "takes r, timeout, version"],
     ["get", "__proto__=1", "takes r, timeout, version"],
-    ["get", "r=1&", "takes r, timeout, version"],
-    ["get", "&r=1", "takes r, timeout, version"],
     ["get", "?r=1", "takes r, timeout, version"],
     ["get", "r=1;timeout=5", "takes r, timeout, version"],
     ["get", "r=1,2", "r must be"],
@@ -138,8 +136,8 @@ describe("the query string", () => {
     const query = fc.array(pair, { minLength: 1, maxLength: 3 });
     forAll(
       [query, fc.constantFrom("get" as const, "put" as const, "delete" as const)],
-      (pairs, kind) => {
-        fc.pre(pairs.join("&") !== "");
+      (parts, kind) => {
+        const pairs = parts.filter((part) => part !== "");
         const known: readonly string[] = ALLOWED_PARAMETERS[kind];
         const names = pairs.map((it) => it.split("=")[0] ?? "");
         const isValid =
@@ -151,7 +149,7 @@ describe("the query string", () => {
               known.includes(name) && it.includes("=") && form?.test(it.slice(name.length + 1))
             );
           });
-        const outcome = outcomeOf(() => parseQuery(pairs.join("&"), kind));
+        const outcome = outcomeOf(() => parseQuery(parts.join("&"), kind));
         const refused = "error" in outcome ? outcome.error : undefined;
         expect(refused).toBe(isValid ? undefined : "parameter-invalid");
       },
@@ -254,4 +252,17 @@ test("?acceptDataLoss= is rejected: an empty value does not count as true", () =
 
 test("?wait&lease=false is rejected on a PUT, because waiting implies a lease", () => {
   expect(() => parseQuery("wait&lease=false&ttl=5", "put")).toThrow("wait implies a lease");
+});
+
+test.each(["&r=2&timeout=9", "r=2&timeout=9&", "r=2&&timeout=9"])(
+  "the empty part of the query %s is skipped",
+  (query) => {
+    expect(parseQuery(query, "get")).toMatchObject({ r: 2, timeoutMs: 9 });
+  },
+);
+
+test("expiresBy may have passed, but may not be in seconds", () => {
+  expect(parseQuery("ttl=60&expiresBy=1000000000000", "put").expiresBy).toBe(1e12);
+  for (const wrong of [-1, 0, 3_600, 1_800_000_000, 99_999_999_999])
+    expect(() => parseQuery(`ttl=60&expiresBy=${wrong}`, "put")).toThrow("time in milliseconds");
 });
