@@ -68,7 +68,8 @@ key64 and value64 are base64, and a null sibling is a delete. A row may also
 have contentEncoding, and expiresAt or ttl (seconds). -b overrides its bucket.
 
 It also reads CSV with the header key,value, JSON arrays, and the output of
-etcdctl get -w json or consul kv export. Files may be gzipped.
+etcdctl get -w json or consul kv export, also compressed with gzip or zstd.
+A column with the name of a field above acts as that field: see --ignore-column.
 
 Rejected rows are skipped and reported, and the exit code is then not 0. You can
 repeat an import.`;
@@ -101,9 +102,12 @@ async function importFrom(
       ? new DryWriter(note)
       : new RowWriter(client, { w, durability, includeLeases, timeoutMs });
   const slashes = new LeadingSlashWarning();
-  const write = (row: BucketRow): Promise<RowResult> => {
+  let expiring = 0;
+  const write = async (row: BucketRow): Promise<RowResult> => {
     slashes.add(row.bucket, row.key);
-    return writer.write(row);
+    const result = await writer.write(row);
+    if (!result.expired && hasExpiry(row)) expiring += 1;
+    return result;
   };
   const tally = await importRows(
     rows.entries,
@@ -120,7 +124,7 @@ async function importFrom(
   await errors.end();
   // Not even the first row could be read, so this is probably the wrong file.
   if (tally.stopped instanceof CliError && isUntouched(tally)) throw tally.stopped;
-  await report(output, tally, { dryRun, rowsPerSecond: progress.rowsPerSecond() });
+  await report(output, tally, { dryRun, expiring, rowsPerSecond: progress.rowsPerSecond() });
   if (!dryRun && tally.imported > 0) await slashes.print(flags, output, signal);
   return exitCodeAfter(tally);
 }
@@ -130,10 +134,21 @@ function emptyWarning(file: string): string {
   return `${nameOf(file)} is empty, so there is nothing to import; if you expected rows, check the command that wrote it`;
 }
 
+function hasExpiry({ contents }: BucketRow): boolean {
+  return contents.some(({ expiresAt, ttlSeconds }) => (expiresAt ?? ttlSeconds) !== undefined);
+}
+
+interface Summary {
+  readonly dryRun: boolean;
+  /** The imported rows to which the file gives an expiry. */
+  readonly expiring: number;
+  readonly rowsPerSecond: number;
+}
+
 async function report(
   output: Output,
   tally: ImportTally,
-  { dryRun, rowsPerSecond }: { readonly dryRun: boolean; readonly rowsPerSecond: number },
+  { dryRun, expiring, rowsPerSecond }: Summary,
 ): Promise<void> {
   const { imported, retried, expired, refused, inDoubt, stopped } = tally;
   if (stopped !== undefined) {
@@ -144,16 +159,18 @@ async function report(
   }
   if (stopped instanceof CliError && stopped.advice !== undefined)
     await output.note(stopped.advice);
+  if (expiring > 0) await output.note(`rows that will expire: ${expiring} of ${imported}`);
+  const extra = expiring > 0 ? { expiring } : {};
   const complete = stopped === undefined;
   const over = expired > 0 ? `, expired ${expired}` : "";
   if (dryRun) {
     if (output.forPrograms)
-      await output.json({ dryRun, rows: imported, expired, refused, complete });
+      await output.json({ dryRun, rows: imported, expired, ...extra, refused, complete });
     else await output.data(`would import ${imported}, refused ${refused}${over}\n`);
     return;
   }
   if (output.forPrograms) {
-    await output.json({ imported, retried, refused, expired, rowsPerSecond, complete });
+    await output.json({ imported, retried, refused, expired, ...extra, rowsPerSecond, complete });
     return;
   }
   const counts = `imported ${imported}, retried ${retried}, refused ${refused}${over}`;

@@ -1,11 +1,12 @@
 import type { Shell } from "../shell.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { Entry } from "./reading/entry.ts";
-import { columnsOf, fieldsIn } from "./reading/columns.ts";
+import { columnsOf, effectNotes, fieldsIn } from "./reading/columns.ts";
 import { consulReading } from "./reading/consul.ts";
 import { inUtf8, isEncoding, isUtf8, markedEncoding } from "./reading/encoding.ts";
 import { nameOf, rejectUnsupportedFile } from "./reading/unsupported-files.ts";
 import { formatOf, type Format } from "./reading/format.ts";
+import { IgnoredColumns } from "./reading/ignored-columns.ts";
 import { etcdRows, jsonLines, jsonObjects } from "./reading/json-rows.ts";
 import { Peeked } from "./reading/peeked.ts";
 import type { Choice, Reading } from "./reading/reading.ts";
@@ -44,6 +45,7 @@ export async function openRowFile(file: string, options: Options): Promise<RowFi
       `'${choice.encoding}' is not a supported encoding; give --encoding a name such as utf-8 or windows-1252`,
     );
   }
+  const ignored = ignoredOf(choice);
   const source = await openSource(file, shell);
   try {
     let peeked = new Peeked(source.chunks);
@@ -52,7 +54,7 @@ export async function openRowFile(file: string, options: Options): Promise<RowFi
     await rejectUnsupportedFile(peeked, file);
     const encoding = choice.encoding ?? (await markedEncoding(peeked)) ?? "";
     if (encoding !== "") peeked = new Peeked(inUtf8(peeked, encoding));
-    const pick = pickOf(options);
+    const pick = pickOf({ ...options, onNote });
     let format = await formatOf(peeked);
     if (format.kind === "consul" && pick !== undefined) {
       onNote(
@@ -71,20 +73,22 @@ export async function openRowFile(file: string, options: Options): Promise<RowFi
           onNote(`${where} is not UTF-8, and was read as windows-1252; --encoding overrides this`);
         isAnsi = true;
       },
+      ignored,
       pick,
     };
-    if (format.kind === "etcd" && pick !== undefined) {
+    if (format.kind === "etcd" && (pick ?? choice.ignoreColumn) !== undefined) {
       throw new CliError(
         EXIT.usage,
-        "an etcd export has no columns to choose from: omit --key-column and --value-column",
+        "an etcd export has no columns to choose from: omit --key-column, --value-column and --ignore-column",
       );
     }
     const name = nameOfFormat(format, choice);
     const parts = [name, compression?.name, isUtf8(encoding) ? undefined : encoding];
     const detected = parts.filter((part) => part !== undefined && part !== "");
+    const entries = entriesOf(format, reading, { ...choice, keysOnly });
     return {
       bytes: source.bytes,
-      entries: entriesOf(format, reading, { ...choice, keysOnly }),
+      entries: choice.ignoreColumn === undefined ? entries : checkingIgnored(entries, reading),
       readAs:
         detected.length === 0 ? undefined : `${nameOf(file)} was read as ${detected.join(", ")}`,
       isEmpty: format.kind === "empty",
@@ -94,6 +98,22 @@ export async function openRowFile(file: string, options: Options): Promise<RowFi
     await source[Symbol.asyncDispose]();
     throw error;
   }
+}
+
+function ignoredOf({ ignoreColumn, keyColumn, valueColumn }: Choice): IgnoredColumns {
+  const chosen = [keyColumn?.toLowerCase(), valueColumn?.toLowerCase()];
+  const both = ignoreColumn?.find((name) => chosen.includes(name.toLowerCase()));
+  if (both === undefined) return new IgnoredColumns(ignoreColumn);
+  throw new CliError(EXIT.usage, `the column '${both}' is both chosen and ignored`);
+}
+
+/** JSON has no header, so a misspelt field shows only at the end. */
+async function* checkingIgnored(
+  entries: AsyncGenerator<Entry>,
+  { ignored, onNote }: Reading,
+): AsyncGenerator<Entry> {
+  yield* entries;
+  for (const name of ignored.unmatched) onNote(`no row has a field '${name}' to ignore`);
 }
 
 function withoutRepeats(onNote: Options["onNote"]): Options["onNote"] {
@@ -146,10 +166,16 @@ function nameOfFormat(format: Format, { delimiter, columns }: Choice): string | 
 }
 
 /** Applies `--key-column` and `--value-column` to JSON objects. */
-function pickOf({ choice: { keyColumn, valueColumn }, keysOnly }: Options): Reading["pick"] {
+function pickOf({
+  choice: { keyColumn, valueColumn },
+  keysOnly,
+  onNote,
+}: Options): Reading["pick"] {
   if (keyColumn === undefined && valueColumn === undefined) return undefined;
   return (fields, text) => {
-    const columns = columnsOf([...fields.keys()], { keyColumn, valueColumn, keysOnly });
-    return fieldsIn(columns, [...fields.values()], () => text);
+    const names = [...fields.keys()];
+    const columns = columnsOf(names, { keyColumn, valueColumn, keysOnly });
+    for (const note of effectNotes(names, columns, { keysOnly })) onNote(note);
+    return fieldsIn(columns, [...fields.values()], text);
   };
 }

@@ -82,7 +82,7 @@ export function rowText({ bucket, key, contents }: Row): string {
   return JSON.stringify({ bucket, key: text, key64, ...content });
 }
 
-function contentFields({ value, contentType, contentEncoding, expiresAt }: Content) {
+function contentFields({ value, contentType, contentEncoding, expiresAt, ttlSeconds }: Content) {
   if (value === null) return { value };
   const text = utf8Text(value);
   return {
@@ -91,6 +91,7 @@ function contentFields({ value, contentType, contentEncoding, expiresAt }: Conte
     contentType: contentType === UNTYPED ? undefined : contentType,
     contentEncoding,
     expiresAt,
+    ttl: ttlSeconds,
   };
 }
 

@@ -1,5 +1,7 @@
 import { CliError, EXIT } from "../../exit-code.ts";
+import { shellWord } from "../../output/quoting.ts";
 import { ROW_FIELDS, type Fields } from "../row.ts";
+import type { IgnoredColumns } from "./ignored-columns.ts";
 import type { Choice } from "./reading.ts";
 
 /** What each column is for. */
@@ -42,6 +44,43 @@ export function columnsOf(names: readonly string[], wanted: Wanted): Columns {
     ? `besides key and value there are: ${listed(others)}`
     : "no column is called 'value'";
   throw unclear(what, VALUE_ADVICE);
+}
+
+/** What a column with such a name does to each row. */
+const EFFECTS: Readonly<Record<string, string>> = {
+  bucket: "selects each key's bucket, unless -b is given",
+  contentType: "sets each value's content type",
+  contentEncoding: "sets each value's content encoding",
+  expiresAt: "sets the time at which each key expires",
+  ttl: "makes each key expire after that many seconds",
+};
+
+/** A table may have a column such as `TTL` for purposes of its own, so the user must learn that it is obeyed. */
+export function effectNotes(
+  names: readonly string[],
+  columns: Columns,
+  { keysOnly }: Pick<Wanted, "keysOnly">,
+): readonly string[] {
+  if (columns.kind === "whole") return [];
+  return [...columns.fields].flatMap(([field, at]) => {
+    const [name = "", effect] = [names[at], EFFECTS[field]];
+    if (effect === undefined || (keysOnly && field !== "bucket")) return [];
+    return [`the column '${name}' ${effect}; --ignore-column ${shellWord(name)} ignores it`];
+  });
+}
+
+/**
+ * Columns without a name are not used.
+ * @throws CliError if a column to ignore does not exist
+ */
+export function withIgnoredBlank(
+  names: readonly string[],
+  ignored: IgnoredColumns,
+): readonly string[] {
+  const left = names.map((name) => (ignored.matches(name) ? "" : name));
+  const [missing] = ignored.unmatched;
+  if (missing === undefined) return left;
+  throw unclear(`there is no column '${missing}' to ignore, but there are: ${listed(names)}`);
 }
 
 /** @param cells what the row has in each column; `text`: the row itself, as JSON */

@@ -1,22 +1,30 @@
 import { pipeline, type Duplex } from "node:stream";
 import * as zlib from "node:zlib";
+import { hasErrno } from "../../../node/io/files/has-errno.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { Peeked } from "./peeked.ts";
-import { zstdFrames, ZstdFramingError } from "./zstd-frames.ts";
+import { FramingError, isZstd, zstdFrames } from "./zstd-frames.ts";
+
+type Chunks = AsyncIterable<Uint8Array>;
 
 interface Compression {
   readonly name: string;
-  /** The first bytes of such a file. */
-  readonly magic: Buffer;
-  /** undefined if this version of Node.js cannot decompress it. */
-  readonly open: (() => Duplex) | undefined;
+  /** Whether a file with these first bytes has this compression. */
+  readonly matches: (begin: Buffer) => boolean;
+  readonly decompress: (chunks: Chunks) => Chunks;
 }
 
 /** Node.js has it from 22.15 on. */
-const zstd = (zlib as { createZstdDecompress?: () => Duplex }).createZstdDecompress;
+const { createZstdDecompress } = zlib as { createZstdDecompress?: (options: object) => Duplex };
+/** `ZSTD_d_windowLogMax`. The default rejects windows above 128 MiB, which `zstd --long=31` writes. */
+const ZSTD_OPTIONS = { params: { 100: 31 } };
 const COMPRESSIONS: readonly Compression[] = [
-  { name: "gzip", magic: Buffer.from([0x1f, 0x8b]), open: () => zlib.createGunzip() },
-  { name: "zstd", magic: Buffer.from([0x28, 0xb5, 0x2f, 0xfd]), open: zstd },
+  {
+    name: "gzip",
+    matches: ([first, second]) => first === 0x1f && second === 0x8b,
+    decompress: gunzip,
+  },
+  ...(createZstdDecompress === undefined ? [] : [zstd(() => createZstdDecompress(ZSTD_OPTIONS))]),
 ];
 const MAGIC_BYTES_MAX = 4;
 
@@ -25,29 +33,58 @@ export async function compressionOf(peeked: Peeked): Promise<Compression | undef
   const begin = await peeked.look((head, isAll) =>
     head.length >= MAGIC_BYTES_MAX || isAll ? head : undefined,
   );
-  return COMPRESSIONS.find(
-    ({ magic, open }) =>
-      open !== undefined && begin?.subarray(0, magic.length).equals(magic) === true,
-  );
+  return begin && COMPRESSIONS.find(({ matches }) => matches(begin));
 }
 
 /** @throws CliError when the data is damaged */
 export async function* decompressed(
-  chunks: AsyncIterable<Uint8Array>,
-  { name, open }: Compression,
+  chunks: Chunks,
+  { name, decompress }: Compression,
 ): AsyncGenerator<Uint8Array> {
-  if (open === undefined) throw new Error(`${name} cannot be decompressed`);
   try {
-    for await (const part of name === "zstd" ? zstdFrames(chunks) : [chunks])
-      yield* through<Uint8Array>(part, open());
+    yield* decompress(chunks);
   } catch (error) {
     if (!isDamage(error)) throw error;
+    if (hasErrno(error, "ZSTD_error_dictionary_wrong")) {
+      const advice = "Extract it: zstd -dc -D DICTIONARY FILE | kv import -";
+      throw new CliError(EXIT.usage, "the zstd data was compressed with a dictionary", advice);
+    }
     throw new CliError(EXIT.usage, `the ${name} data is damaged or truncated (${error.message})`);
   }
 }
 
+/** Node.js takes a zero byte after a member for padding, and silently drops all that follows it. */
+async function* gunzip(chunks: Chunks): Chunks {
+  let [read, dataEnd] = [0, 0];
+  const counted = (async function* (): AsyncGenerator<Uint8Array> {
+    for await (const chunk of chunks) {
+      const last = chunk.findLastIndex((byte) => byte !== 0);
+      if (last >= 0) dataEnd = read + last + 1;
+      read += chunk.length;
+      yield chunk;
+    }
+  })();
+  const stream = zlib.createGunzip();
+  // Without `return`, so that the end of the stream leaves the rest to be read.
+  const unclosable = { [Symbol.asyncIterator]: () => ({ next: () => counted.next() }) };
+  yield* through<Uint8Array>(unclosable, stream);
+  for (let isAll = false; !isAll && dataEnd <= stream.bytesWritten;)
+    isAll = (await counted.next()).done === true;
+  if (dataEnd > stream.bytesWritten) throw new FramingError("other data follows zero padding");
+}
+
+function zstd(open: () => Duplex): Compression {
+  return {
+    name: "zstd",
+    matches: isZstd,
+    async *decompress(chunks) {
+      for await (const frame of zstdFrames(chunks)) yield* through<Uint8Array>(frame, open());
+    },
+  };
+}
+
 function isDamage(error: unknown): error is Error {
-  if (error instanceof ZstdFramingError) return true;
+  if (error instanceof FramingError) return true;
   const hasCode = error instanceof Error && "errno" in error && "code" in error;
   return hasCode && /^(?:Z_|ZSTD_)/.test(String(error.code));
 }

@@ -48,7 +48,10 @@ export async function* etcdRows(reading: Reading, before: number): AsyncGenerato
   for await (const { bytes, row } of jsonObjectsOf(reading.chunks, options)) {
     const where = `row ${row}`;
     const fields = (): Fields => {
-      const kept = parse(textOfRow(bytes, where, reading), "the row", { pick: undefined });
+      const kept = parse(textOfRow(bytes, where, reading), "the row", {
+        ...reading,
+        pick: undefined,
+      });
       // etcdctl leaves out what is empty.
       return new Map([
         ["key64", kept.get("key") ?? ""],
@@ -72,7 +75,7 @@ function textOfRow(bytes: Uint8Array | undefined, where: string, reading: Readin
   return read.text;
 }
 
-function parse(text: string, what: string, { pick }: Pick<Reading, "pick">): Fields {
+function parse(text: string, what: string, { ignored, pick }: Reading): Fields {
   let row: unknown;
   try {
     row = parseFileJson(text);
@@ -81,5 +84,13 @@ function parse(text: string, what: string, { pick }: Pick<Reading, "pick">): Fie
   }
   const fields = fieldsOf(row);
   if (fields === undefined) throw malformed(`${what} is not a JSON object`);
-  return pick === undefined ? fields : pick(fields, text.trim());
+  const kept = ignored.removeFrom(fields);
+  if (pick === undefined) return kept;
+  return pick(kept, () => {
+    if (kept.size === fields.size) return text.trim();
+    // Writing the object again would round its large numbers.
+    throw malformed(
+      "--ignore-column cannot remove a field from a JSON object that is stored whole",
+    );
+  });
 }

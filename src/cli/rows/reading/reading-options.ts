@@ -9,14 +9,26 @@ export function addReadingOptions(command: KvCommand): KvCommand {
       "--key-column <NAME>",
       "column, or field of JSON objects, that is the key (default: key)",
     )
+    .option(
+      "--ignore-column <NAME>",
+      "read the file as if it lacked this column or field; may be repeated",
+      (name: string, earlier: readonly string[] | undefined) => [...(earlier ?? []), name],
+    )
     .option("--columns <NAME,…>", "names of the columns, for a table without a header", columns)
     .option("--delimiter <CHARACTER>", "the column separator: one character, or tab", delimiter)
     .option("--encoding <NAME>", "the text encoding, such as windows-1252");
 }
 
 export function choiceOf(flags: Choice): Choice {
-  const { encoding, delimiter: between, columns: names, keyColumn, valueColumn } = flags;
-  return { encoding, delimiter: between, columns: names, keyColumn, valueColumn };
+  const {
+    encoding,
+    delimiter: between,
+    columns: names,
+    keyColumn,
+    valueColumn,
+    ignoreColumn,
+  } = flags;
+  return { encoding, delimiter: between, columns: names, keyColumn, valueColumn, ignoreColumn };
 }
 
 function columns(text: string): readonly string[] {

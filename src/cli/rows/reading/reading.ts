@@ -1,4 +1,5 @@
 import type { Fields } from "../row.ts";
+import type { IgnoredColumns } from "./ignored-columns.ts";
 
 /** The format options that the user gave. The rest is detected from the file. */
 export interface Choice {
@@ -9,6 +10,7 @@ export interface Choice {
   readonly columns?: readonly string[] | undefined;
   readonly keyColumn?: string | undefined;
   readonly valueColumn?: string | undefined;
+  readonly ignoreColumn?: readonly string[] | undefined;
 }
 
 export interface Reading {
@@ -22,6 +24,10 @@ export interface Reading {
   readonly onAnsi: (where: string) => void;
   /** Each text is shown only once. */
   readonly onNote: (text: string) => void;
-  /** Finds a row's fields among those of a JSON object; undefined: they are the row's. */
-  readonly pick: ((fields: Fields, text: string) => Fields) | undefined;
+  readonly ignored: IgnoredColumns;
+  /**
+   * Finds a row's fields among those of a JSON object; undefined: they are the row's.
+   * @param text returns the whole object, as the file has it
+   */
+  readonly pick: ((fields: Fields, text: () => string) => Fields) | undefined;
 }

@@ -2,7 +2,7 @@ import type { Info } from "csv-parse";
 import { utf8Text } from "../../../core/encoding/bytes.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { LINE_BYTES_MAX } from "../lines.ts";
-import { columnsOf, fieldsIn, type Columns } from "./columns.ts";
+import { columnsOf, effectNotes, fieldsIn, withIgnoredBlank, type Columns } from "./columns.ts";
 import { ANSI, textOfAny } from "./encoding.ts";
 import type { Entry } from "./entry.ts";
 import type { Fields } from "../row.ts";
@@ -63,34 +63,69 @@ export async function* tableRows(reading: Reading, options: TableOptions): Async
     relax_quotes: isTsv,
     skip_empty_lines: true,
   });
-  let names = options.columns;
-  let columns = names === undefined ? undefined : columnsOf(names, options);
+  let header = options.columns && headerOf(options.columns, reading, options);
+  let repeats = 0;
   try {
     for await (const { record, line } of through<NumberedRecord>(reading.chunks, parser)) {
       const where = `line ${line}`;
       const cells = record.map((cell) => textOf(cell, where, reading));
-      while (cells.at(-1) === "" && cells.length > (names?.length ?? 0)) cells.pop();
+      while (cells.at(-1) === "" && cells.length > (header?.names.length ?? 0)) cells.pop();
       if (cells.every((cell) => cell.trim() === "")) continue;
-      if (names === undefined || columns === undefined) {
+      if (header === undefined) {
         // Excel may declare the delimiter on a line of its own.
         if (/^sep=$/i.test(cells.join(""))) continue;
-        names = cells.map((cell) => cell.trim());
-        columns = columnsOf(names, options);
+        const names = cells.map((cell) => cell.trim());
+        header = headerOf(names, reading, options);
         continue;
+      }
+      if (isRepeat(cells, header) && (repeats += 1) === 1) {
+        reading.onNote(
+          `${where} repeats the header, as in concatenated files, and is read as a row: remove it, or read the files one by one`,
+        );
       }
       if (!trim && cells.some((cell) => cell.startsWith(" ") || cell.endsWith(" "))) {
         reading.onNote("some cells begin or end with a space, which was kept");
       }
-      const [known, of] = [names, columns];
+      const known = header;
       yield {
         where,
         end: reading.read(),
-        fields: () => rowOf(cells, { names: known, columns: of }),
+        fields: () => rowOf(cells, known),
       };
     }
   } catch (error) {
     throw quoteError(error, lines) ?? error;
   }
+  if (repeats > 1) reading.onNote(`${repeats} rows repeat the header`);
+}
+
+interface Header {
+  readonly names: readonly string[];
+  /** The names with their positions, without the ignored columns. */
+  readonly kept: readonly (readonly [number, string])[];
+  readonly foldedNames: ReadonlySet<string>;
+  readonly columns: Columns;
+}
+
+function headerOf(names: readonly string[], reading: Reading, options: TableOptions): Header {
+  const usable = withIgnoredBlank(names, reading.ignored);
+  const columns = columnsOf(usable, options);
+  for (const note of effectNotes(usable, columns, options)) reading.onNote(note);
+  const kept = [...names.entries()].filter(([at, name]) => usable[at] === name);
+  return { names, kept, foldedNames: new Set(names.map(folded)), columns };
+}
+
+/** The header of another file may differ in order and case. */
+function isRepeat(cells: readonly string[], { foldedNames }: Header): boolean {
+  return (
+    cells.every((cell) => foldedNames.has(folded(cell))) &&
+    new Set(cells.map(folded)).size === foldedNames.size
+  );
+}
+
+/** `trim` also removes a byte order mark. */
+function folded(name: string): string {
+  return name.trim().toLowerCase();
 }
 
 /** In RFC 4180 spaces are data. A header such as `key, value` shows that this file's author meant them as padding. */
@@ -133,16 +168,13 @@ function isBadlyClosed(cell: Buffer, raw: string): boolean {
   return !raw.includes(quoted);
 }
 
-function rowOf(
-  cells: readonly string[],
-  { names, columns }: { names: readonly string[]; columns: Columns },
-): Fields {
+function rowOf(cells: readonly string[], { names, kept, columns }: Header): Fields {
   if (cells.length > names.length) {
     const detail = `there are ${cells.length} columns, but only ${names.length} have a name`;
     throw new CliError(EXIT.usage, `${detail}; a text with the delimiter in it needs quotes`);
   }
   const asJson = () =>
-    JSON.stringify(Object.fromEntries(names.map((name, at) => [name, cells[at] ?? ""])));
+    JSON.stringify(Object.fromEntries(kept.map(([at, name]) => [name, cells[at] ?? ""])));
   const fields = new Map(fieldsIn(columns, cells, asJson));
   for (const [name, cell] of fields) {
     const other = fields.get(name.endsWith("64") ? name.slice(0, -2) : `${name}64`) ?? "";

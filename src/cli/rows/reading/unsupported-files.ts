@@ -4,6 +4,7 @@ import { CliError, EXIT } from "../../exit-code.ts";
 import { shellWord } from "../../output/quoting.ts";
 import { etcdAdvice, redisAdvice } from "./conversion-advice.ts";
 import type { Peeked } from "./peeked.ts";
+import { isZstd } from "./zstd-frames.ts";
 
 interface Kind {
   readonly name: string;
@@ -60,7 +61,7 @@ const KINDS: readonly Kind[] = [
   },
   {
     name: "compressed with zstd",
-    matches: begins("\u0028\u00B5\u002F\u00FD"),
+    matches: (head) => isZstd(Buffer.from(head, "latin1")),
     advice: unpack("zstdcat"),
   },
   { name: "compressed with xz", matches: begins("\u00FD7zXZ"), advice: unpack("xzcat") },

@@ -7,9 +7,18 @@ const SKIPPABLE_MAGIC = 0x18_4d_2a_50;
 const SKIP_BYTES_MAX = 64 * 1024;
 const RLE_BLOCK = 1;
 
-export class ZstdFramingError extends Error {}
+export class FramingError extends Error {}
 
-/** Read each frame to its end before requesting the next. @throws ZstdFramingError, also from a frame */
+/** Any frame may come first: `pzstd` begins with a skippable one. */
+export function isZstd(begin: Buffer): boolean {
+  return begin.length >= 4 && (begin.readUInt32LE() === MAGIC || isSkippable(begin));
+}
+
+function isSkippable(magic: Buffer): boolean {
+  return (magic.readUInt32LE() & ~0xf) === SKIPPABLE_MAGIC;
+}
+
+/** Read each frame to its end before requesting the next. @throws FramingError, also from a frame */
 export async function* zstdFrames(
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<AsyncIterable<Uint8Array>> {
@@ -17,8 +26,8 @@ export async function* zstdFrames(
   while (await input.has(1)) {
     const magic = await input.take(4);
     if (magic.readUInt32LE() === MAGIC) yield frame(magic, input);
-    else if ((magic.readUInt32LE() & ~0xf) === SKIPPABLE_MAGIC) await skipFrame(input);
-    else throw new ZstdFramingError("other data follows the last frame");
+    else if (isSkippable(magic)) await skipFrame(input);
+    else throw new FramingError("other data follows the last frame");
   }
 }
 
@@ -69,7 +78,7 @@ class Input {
   }
 
   async take(bytes: number): Promise<Buffer> {
-    if (!(await this.has(bytes))) throw new ZstdFramingError("unexpected end of file");
+    if (!(await this.has(bytes))) throw new FramingError("unexpected end of file");
     const taken = this.#unread.subarray(0, bytes);
     this.#unread = this.#unread.subarray(bytes);
     return taken;

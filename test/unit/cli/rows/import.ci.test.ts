@@ -129,6 +129,31 @@ describe("kv import", () => {
     expect(result.stdout.toString()).toBe("would import 2, refused 0\n");
   });
 
+  test("a dry run and an import both show that a column makes keys expire", async () => {
+    await using node = await FakeNode.open(importTarget(() => WRITTEN));
+    const stdin = "name,address,TTL\nwww,10.0.0.1,300\nmail,10.0.0.2,\n";
+    const argv = [
+      "import",
+      "-",
+      "--key-column",
+      "name",
+      "--value-column",
+      "address",
+      "-e",
+      node.url,
+    ];
+    const dry = await kv([...argv, "--dry-run"], { stdin });
+    expect(dry.stderr).toContain('"value":"10.0.0.1","ttl":300}');
+    const real = await kv([...argv, "-o", "json"], { stdin });
+    expect(JSON.parse(real.stdout.toString())).toMatchObject({ imported: 2, expiring: 1 });
+    for (const { stderr } of [dry, real])
+      expect(stderr).toMatch(/'TTL' makes each key expire.*will expire: 1 of 2/s);
+    const ignoring = await kv([...argv, "--ignore-column", "TTL"], { stdin });
+    expect(ignoring.stderr).not.toContain("expire");
+    expect(writes(node).flatMap(({ query }) => query.getAll("ttl"))).toEqual(["300"]);
+    expect(writes(node)).toHaveLength(4);
+  });
+
   test("uses the node's clock to decide whether a row has expired", async () => {
     const hour = 3_600_000;
     const date = new Date(Date.now() - hour).toUTCString();

@@ -402,10 +402,101 @@ describe.runIf(zstdCompressSync)("in kv import, zstd data", () => {
     expect(rows).toEqual([...EXPECTED_ROWS, `b=${long}`]);
   });
 
+  test.each([
+    ["a skippable frame, as from pzstd", "502a4d180400000001020304"],
+    ["an empty skippable frame", "5f2a4d1800000000"],
+    ["an empty frame", "28b52ffd2000010000"],
+    ["a frame with a window of 2 GiB", "28b52ffd00a80900000a"],
+  ])("may begin with %s", async (_, hex) => {
+    const content = Buffer.concat([Buffer.from(hex, "hex"), frame(LINES)]);
+    expect(await read(content)).toEqual({ rows: EXPECTED_ROWS, notes: ["stdin was read as zstd"] });
+  });
+
+  test("that needs a dictionary is not called damaged", async () => {
+    const { fatalError } = await read(Buffer.from("28b52ffd2107010900000a", "hex"));
+    expect(fatalError).toBe("the zstd data was compressed with a dictionary");
+  });
+
   test("is fatal if it is cut at any byte, or followed by other data", async () => {
     const whole = frame(LINES, 1);
     const cuts = Array.from({ length: whole.length - 4 }, (_, at) => whole.subarray(0, at + 4));
     for (const content of [...cuts, Buffer.concat([whole, Buffer.from(LINES)])])
       expect((await read(content)).fatalError ?? "none").toContain("damaged or truncated");
   });
+});
+
+test.skipIf(zstdCompressSync)(
+  "kv import recognises the output of pzstd, even if it cannot read it",
+  async () => {
+    const { advice } = await read(Buffer.from("502a4d180400000001000000", "hex"));
+    expect(advice).toContain("zstdcat");
+  },
+);
+
+describe.each([1, 7, 100_000])("in kv import, gzip data in chunks of %i bytes", (chunkBytes) => {
+  const padding = Buffer.alloc(20);
+
+  test("may have several members, optional header fields and zero padding", async () => {
+    // With an extra field, a name and a comment.
+    const header = Buffer.from("1f8b081c000000000003" + "040041420000" + "6100" + "6200", "hex");
+    const last = Buffer.concat([header, gzipSync(LINES.slice(9)).subarray(10)]);
+    const content = Buffer.concat([gzipSync(""), gzipSync(LINES.slice(0, 9)), last, padding]);
+    const notes = ["stdin was read as gzip"];
+    expect(await read(content, {}, chunkBytes)).toEqual({ rows: EXPECTED_ROWS, notes });
+  });
+
+  test("is fatal if rows follow the padding", async () => {
+    const content = Buffer.concat([gzipSync(LINES), padding, gzipSync(LINES)]);
+    expect((await read(content, {}, chunkBytes)).fatalError).toContain("follows zero padding");
+  });
+});
+
+describe("in kv import, --ignore-column", () => {
+  test.each<[string, string, Choice, string]>([
+    ["a table", "key,value,TTL\na,1,soon\n", {}, "a=1"],
+    ["a table that has it twice", "ttl,key,value,ttl\nx,a,1,y\n", {}, "a=1"],
+    ["a table whose rows are stored whole", "id,TTL\na,3\n", { keyColumn: "id" }, 'a={"id":"a"}'],
+    ["JSON lines", '{"key":"a","value":"1","ttl":"soon"}\n', {}, "a=1"],
+    ["siblings", '{"key":"a","siblings":[{"value":"1","ttl":"soon"}]}\n', {}, "a=1"],
+    ["other JSON", '[{"k":"a","v":"1","TTL":"x"}]', { keyColumn: "k", valueColumn: "v" }, "a=1"],
+  ])("removes a column from %s", async (_, content, choice, row) => {
+    const { rows, notes } = await read(content, { ...choice, ignoreColumn: ["ttl"] });
+    expect(rows).toEqual([row]);
+    expect(notes.join()).not.toContain("ignore");
+  });
+
+  test.each<[string, Choice, string]>([
+    ["key,value,ttl\na,1,3\n", {}, "there is no column 'tll' to ignore"],
+    [LINES, {}, "no row has a field 'tll' to ignore"],
+    ['{"id":"a","tll":1}\n', { keyColumn: "id" }, "a JSON object that is stored whole"],
+    ["tll,value\na,1\n", { keyColumn: "TLL" }, "both chosen and ignored"],
+  ])("is not silently without effect on %j", async (content, choice, message) => {
+    const result = await read(content, { ...choice, ignoreColumn: ["tll"] });
+    expect(JSON.stringify(result)).toContain(message);
+  });
+});
+
+test.each([
+  "k,v,TTL,Expires At,Bucket,content_type,Content-Encoding,other\n",
+  '{"k":"a","v":"","TTL":1,"Expires At":"","Bucket":"b","content_type":"","Content-Encoding":"","other":1}\n'.repeat(
+    2,
+  ),
+])("kv import names each column that it obeys unasked, once: %j", async (content) => {
+  const { notes } = await read(content, { keyColumn: "k", valueColumn: "v" });
+  expect(notes.flatMap((note) => /--ignore-column (.*) ignores it/.exec(note)?.[1] ?? [])).toEqual([
+    "TTL",
+    "'Expires At'",
+    "Bucket",
+    "content_type",
+    "Content-Encoding",
+  ]);
+});
+
+test("kv import reports rows that repeat the header, and loses none", async () => {
+  const { rows, notes } = await read("key,value\nkey,key\n\uFEFFkey,value\na,1\nValue,Key\n");
+  expect(rows).toHaveLength(4);
+  expect(notes.slice(1)).toEqual([
+    expect.stringMatching(/^line 3 repeats the header/),
+    "2 rows repeat the header",
+  ]);
 });
