@@ -31,7 +31,10 @@ export async function openClient(
   }
 }
 
-export async function credentialsOf(flags: EndpointFlags): Promise<ClientCredentials> {
+/** The text of each file that the flags name. */
+export type FileCredentials = { readonly [Name in keyof ClientCredentials]?: string | undefined };
+
+export async function credentialsOf(flags: EndpointFlags): Promise<FileCredentials> {
   const { tokenFile } = flags;
   const files = [flags.ca, flags.cert, flags.key, tokenFile];
   const [ca, cert, key, text] = await Promise.all(files.map(textOf));

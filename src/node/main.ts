@@ -153,7 +153,7 @@ export async function startNode(
   });
   opened = node;
   const log = users === undefined ? telemetry.log : undefined;
-  const clusterUsers = new ClusterUsers(initialUsers, { ...resources, node, log });
+  const clusterUsers = new ClusterUsers(initialUsers?.users, { ...resources, node, log });
   // The gate records the first users at once, even if no request follows.
   node.watchConfig(() => void gate.refusal());
   updateGaugesOnScrape({ node, storage }, telemetry);

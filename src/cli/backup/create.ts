@@ -38,7 +38,7 @@ export interface CreateModules extends Pick<CopyModules, "includeLeases" | "onLe
   readonly consistent?: ConsistentModules | undefined;
   /** Set for any other backup. */
   readonly transactions?: TransactionModules | undefined;
-  readonly users?: (() => Promise<Manifest["users"]>) | undefined;
+  readonly users?: (() => Promise<Pick<Manifest, "users" | "usersOmitted">>) | undefined;
   readonly findDeleted?: FindDeleted | undefined;
   readonly signal: AbortSignal;
   readonly onRow: () => void;
@@ -96,7 +96,7 @@ export async function createBackup(
     identity,
     release: VERSION,
     hadUsers,
-    users: await modules.users?.(),
+    ...(await modules.users?.()),
     from: new Date(fromMs).toISOString(),
     to: new Date(await time.after()).toISOString(),
     tokens: hasTokens ? await modules.tokenFloor() : undefined,

@@ -20,6 +20,8 @@ export interface Manifest {
   readonly hadUsers?: boolean | undefined;
   /** The cluster's users at the end of the backup, as in a users file. Releases up to 0.9.0 omit and ignore it. */
   readonly users?: object | undefined;
+  /** Why `--include-users` could not copy the users. Releases up to 0.10.0 omit and ignore it. */
+  readonly usersOmitted?: string | undefined;
   /** ISO 8601. Everything that was acknowledged before it is in the backup. */
   readonly from: string;
   /** No write that began after this time is in the backup. */

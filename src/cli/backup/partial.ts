@@ -1,4 +1,4 @@
-// Backups that lack a bucket, and the files of those that never finished.
+// Backups that lack a bucket or their users, and the files of those that never finished.
 import { readdir, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { EXIT } from "../exit-code.ts";
@@ -9,11 +9,22 @@ import { compareCluster, hasBucket, identityOf, type Manifest } from "./manifest
 const ABANDONED_MS = 24 * 3_600_000;
 const NEWEST_KEPT = 2;
 
+interface Backup {
+  readonly path: string;
+  readonly manifest: Omit<Manifest, "blocks">;
+}
+
+/** Warns of the users and the buckets that a backup was meant to have, and lacks. @returns the exit code */
+export async function reportAllOmitted(backup: Backup, output: Output): Promise<number> {
+  const exitCode = await reportOmitted(backup, output);
+  const { usersOmitted } = backup.manifest;
+  if (usersOmitted === undefined) return exitCode;
+  await output.warn(`the backup does not include the users: ${usersOmitted}`);
+  return EXIT.checkFailed;
+}
+
 /** Warns of each bucket that a backup lacks, and says where to find it. @returns the exit code */
-export async function reportOmitted(
-  { path, manifest }: { readonly path: string; readonly manifest: Omit<Manifest, "blocks"> },
-  output: Output,
-): Promise<number> {
+export async function reportOmitted({ path, manifest }: Backup, output: Output): Promise<number> {
   const { clusterId, omitted } = manifest;
   if (omitted === undefined) return EXIT.ok;
   const nearby = path === "-" ? [] : await backupsWithId(clusterId, dirname(path)).catch(() => []);

@@ -245,7 +245,7 @@ function addImport(group: KvCommand, { signal }: Shell): void {
     .examples("kv user import users.json");
   command.run(
     async (output, file: string, flags: { readonly replace?: boolean }, self: Command) => {
-      const imported = await readUsers(file);
+      const imported = await readUsers(file, { output });
       const edit: UsersEdit = (users) => {
         const differing = userChanges(users, imported).map(({ user }) => user);
         if (users.size === 0 || differing.length === 0 || flags.replace === true) return imported;

@@ -4,13 +4,20 @@ import type { Admin } from "../../client/admin.ts";
 import type { RequestOptions } from "../../client/calls/call-options.ts";
 import type { UserList } from "../../client/calls/user-calls.ts";
 import { parseStoredUsers, type StoredUsers } from "../../core/access/stored-users.ts";
-import { usersJson, type ListedUser, type User, type Users } from "../../core/access/users.ts";
+import {
+  operatorNames,
+  usersJson,
+  type ListedUser,
+  type User,
+  type Users,
+} from "../../core/access/users.ts";
 import { hasCode, KvError, messageOf } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { sentChange } from "../interrupted-change.ts";
-import { credentialsOf, openClient } from "../open-client.ts";
+import { credentialsOf, openClient, type FileCredentials } from "../open-client.ts";
 import type { Output } from "../output/output.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
+import { keeping, lockedOut } from "./caller.ts";
 import { fallbackOf, hashOfToken, saveFallback, saveToken } from "./tokens.ts";
 import type { UsersEdit, UserStore } from "./user-store.ts";
 import { bulkTimeout } from "../settings/apply.ts";
@@ -25,8 +32,8 @@ export class ClusterStore implements UserStore {
   readonly nextStep = "";
   /** A change has been sent, and was not definitely rejected. */
   #mayHaveChanged = false;
-  /** The caller's token. It is read once, because a new token may be printed into its file. */
-  #token: string | undefined;
+  /** The caller's. They are read once, because a new token may be printed into its file. */
+  #credentials: FileCredentials | undefined;
   readonly #flags: GlobalFlags & { readonly enable?: boolean; readonly timeout?: number };
   readonly #changeMs: number;
   readonly #output: Output;
@@ -39,6 +46,10 @@ export class ClusterStore implements UserStore {
     this.#signal = signal;
   }
 
+  get #token(): string | undefined {
+    return this.#credentials?.token;
+  }
+
   async list(): Promise<readonly ListedUser[]> {
     const list = await this.#call((admin, options) => admin.users(options));
     await this.#warnOfFiles(list);
@@ -49,12 +60,23 @@ export class ClusterStore implements UserStore {
     return parseStoredUsers(await this.#call((admin, options) => admin.exportUsers(options)));
   }
 
-  /** Invariant: the token is printed before the change is sent, because it may then be the only one that works. */
   async change(edit: UsersEdit, token?: string): Promise<readonly string[]> {
     const stored = await this.read();
     if (stored.users.size === 0) await this.#checkNoFiles();
     await this.#warnOfUnknownBuckets(stored.users, edit(stored.users, false));
-    if (token === undefined) return this.#replace(edit, stored);
+    const ignoring = await (token === undefined
+      ? this.#replace(edit, stored)
+      : this.#replaceWithToken(edit, stored, token));
+    await this.#warnOfHandover(stored.users, edit(stored.users, true));
+    return ignoring;
+  }
+
+  /** Invariant: the token is printed before the change is sent, because it may then be the only one that works. */
+  async #replaceWithToken(
+    edit: UsersEdit,
+    stored: StoredUsers,
+    token: string,
+  ): Promise<readonly string[]> {
     await this.#updateFallback();
     await this.#output.piece(`${token}\n`).catch((error: unknown) => {
       const detail = `nothing was changed, because the token cannot be printed: ${messageOf(error)}`;
@@ -95,32 +117,55 @@ export class ClusterStore implements UserStore {
       await saveToken(tokenFile, this.#token);
   }
 
-  /** Keeps the caller's user, because the tokens of the imported operators may have been lost with their cluster. */
-  async import(edit: UsersEdit): Promise<void> {
+  /**
+   * Keeps the caller an operator, because the credentials of the imported ones may have been lost with their cluster.
+   * @returns the users that the cluster now stores
+   */
+  async import(edit: UsersEdit): Promise<Users> {
     const stored = await this.read();
-    const { replaced, caller } = this.replacedBy(stored.users, edit(stored.users, false));
+    let after = stored.users;
+    let kept: User | undefined;
     await this.#replace((users, isRetry) => {
       const edited = edit(users, isRetry);
-      return caller === undefined ? edited : new Map(edited).set(caller.name, caller);
+      kept = this.lockedOut(users, edited);
+      after = keeping(edited, kept);
+      return after;
     }, stored);
-    if (caller !== undefined)
-      await this.#output.warn(`kept '${caller.name}' with the token that you are using`);
-    const revoked = replaced.filter((user) => user !== caller).map(({ name }) => name);
-    if (revoked.length > 0)
-      await this.#output.warn(`these users' previous tokens no longer work: ${revoked.join(", ")}`);
+    if (kept !== undefined) {
+      const proof = this.#token === undefined ? "certificate" : "token";
+      await this.#output.warn(`kept '${kept.name}' with the ${proof} that you are using`);
+    }
+    await this.#warnOfRevoked(stored.users, after);
+    return after;
   }
 
-  /** The users whose tokens `after` lacks, and the caller if it is among them. Call `read` first. */
-  replacedBy(
-    before: Users,
-    after: Users,
-  ): { readonly replaced: readonly User[]; readonly caller: User | undefined } {
+  /** The caller's user, if it could not manage the cluster after this change. Call `read` first. */
+  lockedOut(before: Users, after: Users): User | undefined {
+    return lockedOut({ before, after }, this.#credentials ?? {});
+  }
+
+  async #warnOfRevoked(before: Users, after: Users): Promise<void> {
     const valid = new Set([...after.values()].map((it) => it.tokenSha256));
-    const replaced = [...before.values()].filter(
-      ({ tokenSha256 }) => tokenSha256 !== undefined && !valid.has(tokenSha256),
+    const users = [...before.values()];
+    const revoked = {
+      tokens: users.filter((it) => it.tokenSha256 !== undefined && !valid.has(it.tokenSha256)),
+      certificates: users.filter((it) => it.tokenSha256 === undefined && !after.has(it.name)),
+    };
+    for (const [what, owners] of Object.entries(revoked)) {
+      const names = owners.map(({ name }) => name).join(", ");
+      if (names !== "")
+        await this.#output.warn(`these users' previous ${what} no longer work: ${names}`);
+    }
+  }
+
+  /** Removing or demoting oneself is allowed, to hand over to another operator. */
+  async #warnOfHandover(before: Users, after: Users): Promise<void> {
+    const caller = this.lockedOut(before, after);
+    // With a new token the caller is still an operator.
+    if (caller === undefined || after.get(caller.name)?.role === "operator") return;
+    await this.#output.warn(
+      `you are '${caller.name}', and can no longer manage the cluster; its operators are: ${operatorNames(after)}`,
     );
-    const own = hashOfToken(this.#token ?? "");
-    return { replaced, caller: replaced.find(({ tokenSha256 }) => tokenSha256 === own) };
   }
 
   async #warnOfUnknownBuckets(before: Users, after: Users): Promise<void> {
@@ -171,7 +216,7 @@ export class ClusterStore implements UserStore {
   }
 
   async #call<T>(send: (admin: Admin, options: RequestOptions) => Promise<T>): Promise<T> {
-    this.#token ??= (await credentialsOf(this.#flags)).token;
+    this.#credentials ??= await credentialsOf(this.#flags);
     await using client = await openClient(this.#flags, { token: this.#token });
     try {
       return await send(client.admin, { signal: this.#signal, timeoutMs: this.#flags.timeout });

@@ -2,6 +2,7 @@ import { readFile } from "node:fs/promises";
 import {
   listedUsers,
   parseUsers,
+  repeatWarnings,
   usersText,
   type ListedUser,
   type Users,
@@ -38,22 +39,41 @@ export function fileStore(file: string, output: Output): UserStore {
   return {
     name: file,
     nextStep: "; copy the file to every node",
-    list: async () => listedUsers(await readUsers(file)),
+    list: async () => listedUsers(await readUsers(file, { output })),
     async change(edit, token) {
       await changeFile(
         file,
-        async () => usersText(edit(await readUsers(file, true), false)),
+        async () => usersText(edit(await readUsers(file, { output, mayBeMissing: true }), false)),
         MODES,
       );
-      if (token !== undefined) await output.data(`${token}\n`);
+      if (token === undefined) return [];
+      await output.piece(`${token}\n`).catch((error: unknown) => {
+        throw new CliError(
+          EXIT.internal,
+          `${file} was changed, but the token cannot be printed: ${messageOf(error)}`,
+          "Issue another with `kv user set NAME --new-token`, and the same --users.",
+        );
+      });
       return [];
     },
   };
 }
 
-export async function readUsers(file: string, mayBeMissing = false): Promise<Users> {
+interface ReadOptions {
+  /** Gets the warnings about the file. */
+  readonly output?: Pick<Output, "warn">;
+  readonly mayBeMissing?: boolean;
+}
+
+export async function readUsers(
+  file: string,
+  { output, mayBeMissing = false }: ReadOptions = {},
+): Promise<Users> {
   try {
-    return parseUsers(fileText(await readFile(file)));
+    const text = fileText(await readFile(file));
+    const users = parseUsers(text);
+    for (const warning of repeatWarnings(text)) await output?.warn(`${file}: ${warning}`);
+    return users;
   } catch (error) {
     if (mayBeMissing && hasErrno(error, "ENOENT")) return new Map();
     if (error instanceof Error && "syscall" in error) throw fileError("read", file, error);

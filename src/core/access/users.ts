@@ -1,6 +1,6 @@
 import { hex, utf8 } from "../encoding/bytes.ts";
 import { KvError, excerpt } from "../errors.ts";
-import { parseFileJson, withoutExcerpt } from "../encoding/file-json.ts";
+import { parseFileJson, repeatedNames, withoutExcerpt } from "../encoding/file-json.ts";
 import { Mac } from "../encoding/hash.ts";
 import { isBucketName, type BucketName, type Key } from "../ids.ts";
 
@@ -91,6 +91,12 @@ export function isMonitoringUser({ role, buckets }: User): boolean {
   return role === "reader" && buckets?.size === 0;
 }
 
+/** For messages. */
+export function operatorNames(users: Users): string {
+  const operators = [...users.values()].filter(({ role }) => role === "operator");
+  return operators.map(({ name }) => name).join(", ");
+}
+
 /**
  * @param text JSON, as described in docs/operate/security.md
  * @throws KvError `option-invalid`
@@ -100,6 +106,20 @@ export function parseUsers(text: string): Users {
   if (users === undefined || Object.keys(others).length > 0)
     throw invalid('the file must have the form {"users": {…}}');
   return parseUsersJson(users);
+}
+
+/**
+ * Says what {@link parseUsers} silently drops. It is no error, because a node must still start with such a file.
+ * @param text a valid users file
+ */
+export function repeatWarnings(text: string): readonly string[] {
+  return repeatedNames(text).map(([top, user, field]) => {
+    const what =
+      user === undefined
+        ? `"${top}"`
+        : `${field === undefined ? "" : `the field ${excerpt(field)} of `}the user ${excerpt(user)}`;
+    return `${what} appears more than once, and only the last entry counts`;
+  });
 }
 
 /** The inverse of {@link usersJson}. @throws KvError `option-invalid` */

@@ -3,6 +3,8 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { run } from "../../../src/cli/program.ts";
+import { hashOfToken } from "../../../src/cli/users/tokens.ts";
+import { eventually } from "../../support/eventually.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { idleShell, kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
@@ -32,6 +34,57 @@ test("an import keeps its caller, and names the tokens that it revokes", async (
   expect(await statusOf(n1, ada, "/v1/users")).toBe(200);
   expect(await statusOf(n1, other.shop)).toBe(404);
   expect(stderr).toMatch(/kept 'ada'.*no longer work:.* shop/s);
+});
+
+test.each(["ada", "renamed"])(
+  "an import does not demote its caller, under the name %s",
+  async (name) => {
+    const file = join(temporaryFolder(), "users.json");
+    const users = {
+      [name]: { role: "reader", tokenSha256: hashOfToken(ada) },
+      lost: { role: "operator", tokenSha256: hashOfToken("lost") },
+    };
+    writeFileSync(file, JSON.stringify({ users }));
+    expect(await kvAt(n1, ada)(`user import ${file} --replace`)).toMatchObject(
+      exitWith(0, "kept 'ada'"),
+    );
+    expect(await statusOf(n1, ada, "/v1/users")).toBe(200);
+  },
+);
+
+test.each(["rm NAME", "set NAME --role writer"])(
+  "an operator who runs %s on itself is told who is left",
+  async (line) => {
+    const token = await printed(kvAt(n1, ada)("user add leaver --role operator"));
+    const result = await kvAt(n1, token)(`user ${line.replace("NAME", "leaver")}`);
+    expect(result).toMatchObject(
+      exitWith(0, "can no longer manage the cluster; its operators are:"),
+    );
+  },
+);
+
+test("a file that names a user twice gets a warning from kv and from a node", async () => {
+  const file = join(temporaryFolder(), "users.json");
+  const operator = JSON.stringify({ role: "operator", tokenSha256: hashOfToken(ada) });
+  writeFileSync(file, `{"users": {"ada": {"role": "reader"}, "ada": ${operator}}}`);
+  const warning = "the user 'ada' appears more than once";
+  for (const line of [`user import ${file} --replace`, `user ls --users ${file}`])
+    expect(await kvAt(n1, ada)(line)).toMatchObject(exitWith(0, warning));
+  for (const option of ["users", "initialUsers"]) {
+    await using other = await startCluster({
+      nodes: 1,
+      nodeOptions: { [option]: file, drainNoticeMs: "0" },
+    });
+    await eventually(() => expect(other.node("n1").log()).toContain(warning));
+  }
+});
+
+test("a token for a users file that cannot be printed is a failure", async () => {
+  const error = Object.assign(new Error("EPIPE"), { code: "EPIPE", syscall: "write" });
+  const stdout = new Writable({ write: (_data, _encoding, done) => done(error) });
+  stdout.on("error", () => {});
+  const argv = ["user", "set", "ada", "--new-token", "--users", (await usersFile()).file];
+  expect(await run(argv, { ...idleShell(), stdout })).toBe(1);
 });
 
 test.each(["EPIPE", "ENOSPC"])(

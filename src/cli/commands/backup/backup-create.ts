@@ -39,7 +39,7 @@ import { RETRY_OPTIONS, ROW_TIMEOUT_MS } from "../../rows/row-client.ts";
 import { openSink } from "../../rows/sink.ts";
 import { endpointsOf, type GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
-import { prunePartial, pruneUnfinished, reportOmitted } from "../../backup/partial.ts";
+import { prunePartial, pruneUnfinished, reportAllOmitted } from "../../backup/partial.ts";
 
 /** From this chain length on, kv recommends a full backup. */
 const LONG_CHAIN = 30;
@@ -82,8 +82,8 @@ export function addBackupCreate(group: KvCommand, shell: Shell): void {
 }
 
 const DESCRIPTION = `Writes the buckets that you may read to a new compressed file, and prints its
-name. Exit code 9: the backup is partial because a bucket was unavailable, or
-one that --since needs is damaged.
+name. Exit code 9: the backup lacks a bucket that was unavailable, or the users
+that --include-users could not read; or one that --since needs is damaged.
 
 To keep transactions whole, it may pause new ones, for up to a second at a
 time. That needs the role operator, and a node rather than a proxy in -e.
@@ -145,8 +145,7 @@ async function create(
         ? undefined
         : await deletedKeysFinder({ clusterId, folder: dirname(file) }, modules);
     const hadUsers = typeof status.access?.users === "string";
-    const warn = (text: string) => progress.print(() => output.warn(text));
-    const users = () => usersToBackUp({ ...flags, hadUsers }, { ...modules, warn });
+    const users = () => usersToBackUp({ ...flags, hadUsers }, modules);
     const made = await createBackup(
       { ...cluster, earlier, hadUsers },
       { ...modules, ...mode, ...leases, findDeleted, users },
@@ -159,7 +158,7 @@ async function create(
     if (omitsLeases)
       await output.note("held locks and other leases are left out; --include-leases copies them");
     if (isInFolder) await prunePartial(made, path).catch(warnOfPruning);
-    return await reportOmitted({ path: written, manifest: made }, output);
+    return await reportAllOmitted({ path: written, manifest: made }, output);
   } catch (error) {
     await sink.discard();
     if (signal.aborted) throw signal.reason;
@@ -219,6 +218,7 @@ async function report(
       transactions,
       omitted,
       users,
+      usersOmitted: made.usersOmitted,
     });
   }
   if (!toStdout) await output.data(`${file}\n`);

@@ -5,6 +5,7 @@ import { identityOf } from "../../backup/manifest.ts";
 import { UNKNOWN_FROM } from "../../backup/mirror-points.ts";
 import { verdictOf } from "../../backup/transactions/verdict.ts";
 import { sizeText } from "../../../core/config/byte-size.ts";
+import { userCount } from "../../backup/users.ts";
 import { verifyChain } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
@@ -68,7 +69,10 @@ function itemOf({ path, bytes, manifest }: Listed, ids: ReadonlyMap<string, stri
   const mirrors = manifest.buckets.flatMap(({ properties, mirror }) =>
     mirror === undefined ? [] : [{ bucket: properties.name, ...mirror }],
   );
-  const omitted = manifest.omitted?.map(({ bucket }) => `'${bucket}'`).join(", ");
+  const omitted = [
+    ...(manifest.omitted ?? []).map(({ bucket }) => `'${bucket}'`),
+    ...(manifest.usersOmitted === undefined ? [] : ["the users"]),
+  ];
   return {
     file,
     bytes,
@@ -82,8 +86,12 @@ function itemOf({ path, bytes, manifest }: Listed, ids: ReadonlyMap<string, stri
     needs: manifest.needs.map((needed) => needed.file),
     mirrors: mirrors.length > 0 ? mirrors : undefined,
     omitted: manifest.omitted,
+    users: userCount(manifest) || undefined,
+    usersOmitted: manifest.usersOmitted,
     problem: missing
       ? `it needs '${missing.file}', which is missing, damaged or a different backup`
-      : omitted && `partial: it lacks ${omitted}`,
+      : omitted.length > 0
+        ? `partial: it lacks ${omitted.join(", ")}`
+        : undefined,
   };
 }

@@ -11,7 +11,7 @@ import { lostClusterBackup, useOf } from "../../backup/folder.ts";
 import { clusterOf, type BucketCopy, type Manifest } from "../../backup/manifest.ts";
 import { mirrorWarning } from "../../backup/mirror-points.ts";
 import { awaitTokenFloor, timestampAt } from "../../backup/token-floor.ts";
-import { planUsers, type UsersFlags } from "../../backup/users.ts";
+import { planUsers, usersSourceOf, type UsersFlags } from "../../backup/users.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { concurrencyOption, wholeNumber } from "../../key-options.ts";
@@ -53,7 +53,7 @@ export function addBackupRestore(group: KvCommand, shell: Shell): void {
       "--include-leases",
       "also restore locks, and let --existing replace overwrite held ones",
     )
-    .option("--include-users", "also restore the users, after the keys; your own token stays valid")
+    .option("--include-users", "also restore the users, after the keys; you stay an operator")
     .option(
       "--enable",
       "with --include-users: confirm that a cluster without users will refuse anonymous clients",
@@ -142,8 +142,9 @@ async function restore(
       "--token-floor applies to strong buckets, and this restore has none",
     );
   }
-  const restoreUsers = await planUsers(chain.last.manifest, { ...context, signal });
-  if (flags.includeUsers !== true) await warnOfOpenRestore(chain.last.manifest, access, output);
+  const source = await usersSourceOf(chain, file === undefined ? undefined : path);
+  const restoreUsers = await planUsers({ source, last: chain.last }, { ...context, signal });
+  if (flags.includeUsers !== true) await warnOfOpenRestore(source.manifest, access, output);
   if (flags.as !== undefined) await warnOfGrants(flags.as, { client, output, signal });
   const end = async (): Promise<number> => (omitted ? reportOmitted(chain.last, output) : EXIT.ok);
   if (flags.dryRun === true) {

@@ -1,6 +1,6 @@
 import { readFile } from "node:fs/promises";
 import { checkStorable } from "../../../core/access/stored-users.ts";
-import { parseUsers, type Users } from "../../../core/access/users.ts";
+import { parseUsers, repeatWarnings, type Users } from "../../../core/access/users.ts";
 import type { Config } from "../../../core/config/config.ts";
 import { fileText } from "../../../core/encoding/file-text.ts";
 import { hasCode, KvError, messageOf } from "../../../core/errors.ts";
@@ -10,20 +10,28 @@ import type { NodeView } from "../../../ports/node-view.ts";
 import type { Logger } from "../../../ports/telemetry.ts";
 import { Worker } from "../../background/worker.ts";
 import type { ServedNode } from "../../../ports/served-node.ts";
+import { logRepeats } from "./known-users.ts";
 import { checkMemberAccess } from "./member-access.ts";
 
 const POLL_MS = 200;
 /** After a refusal, which lasts until a member restarts. */
 const REFUSED_POLL_MS = 5_000;
 
+interface InitialUsers {
+  readonly users: Users;
+  /** Warnings, for the log that is opened later. */
+  readonly repeats: readonly string[];
+}
+
 /** @returns undefined without `--initial-users`, or if `--users` overrides it. @throws KvError `option-invalid` */
-export async function readInitialUsers(config: Config): Promise<Users | undefined> {
+export async function readInitialUsers(config: Config): Promise<InitialUsers | undefined> {
   const { initialUsers: file, tlsClients } = config;
   if (file === undefined || config.users !== undefined) return undefined;
   try {
-    const users = parseUsers(fileText(await readFile(file)));
+    const text = fileText(await readFile(file));
+    const users = parseUsers(text);
     checkStorable(users, tlsClients);
-    return users;
+    return { users, repeats: repeatWarnings(text) };
   } catch (error) {
     const detail = `--initial-users (or KV_INITIAL_USERS) ${file}: ${messageOf(error)}`;
     throw new KvError("option-invalid", detail, {}, { cause: error });
@@ -31,7 +39,13 @@ export async function readInitialUsers(config: Config): Promise<Users | undefine
 }
 
 /** A job that stores the initial users in a cluster that never had any and has no open member. The first node wins. */
-export function createSeeder(users: Users, node: ServedNode, view: NodeView, log: Logger): Worker {
+export function createSeeder(
+  { users, repeats }: InitialUsers,
+  node: ServedNode,
+  view: NodeView,
+  log: Logger,
+): Worker {
+  logRepeats(repeats, log);
   let refusedAt = -Infinity;
   const seeder: Worker = new Worker(node.clock, {
     everyMs: POLL_MS,

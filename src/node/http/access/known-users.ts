@@ -1,9 +1,9 @@
 import { readFile } from "node:fs/promises";
 import { fileText } from "../../../core/encoding/file-text.ts";
 import { KvError, messageOf } from "../../../core/errors.ts";
-import { parseUsers } from "../../../core/access/users.ts";
+import { parseUsers, repeatWarnings } from "../../../core/access/users.ts";
 import type { ClusterSecret } from "../../../core/access/cluster-secret.ts";
-import type { LogFields } from "../../../ports/telemetry.ts";
+import type { LogFields, Logger } from "../../../ports/telemetry.ts";
 import {
   firstContent,
   WatchedFiles,
@@ -21,6 +21,7 @@ const WHAT = "users";
 /** Authenticates requests against the users file, which is reloaded while the node runs. */
 export class KnownUsers extends UserIndex {
   readonly #watched: WatchedFiles<string>;
+  readonly #log: Logger;
 
   private constructor(file: string, text: string, modules: KnownUsersModules) {
     super(parseUsers(text), {
@@ -28,6 +29,8 @@ export class KnownUsers extends UserIndex {
       origin: "this node's users file",
       log: modules.telemetry.log,
     });
+    this.#log = modules.telemetry.log;
+    logRepeats(repeatWarnings(text), this.#log);
     const source = {
       what: WHAT,
       path: file,
@@ -65,7 +68,12 @@ export class KnownUsers extends UserIndex {
   /** @returns the fields for the file watcher's log line */
   #reload(text: string): LogFields {
     const users = parseUsers(text);
+    logRepeats(repeatWarnings(text), this.#log);
     this.replace(users, "the users file changed");
     return { users: users.size };
   }
+}
+
+export function logRepeats(warnings: readonly string[], log: Logger): void {
+  for (const problem of warnings) log.warn({ problem }, "the users file repeats a name");
 }

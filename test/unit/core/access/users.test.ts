@@ -6,6 +6,7 @@ import {
   checkAllowed,
   usersFingerprint,
   parseUsers,
+  repeatWarnings,
   ROLES,
   usersText,
   type Role,
@@ -127,4 +128,13 @@ describe("authorisation", () => {
     expect(allowed(writer, "reader", "orders")).toBe(false);
     expect(allowed(writer, "reader")).toBe(true);
   });
+});
+
+test.each<[string, string[]]>([
+  ['{"users":{"a":{"role":"reader"},"b":{"role":"reader","buckets":["role","role"]}}}', []],
+  [String.raw`{"users":{"{\"a\":":{},"a":{},"\u0061" :{},"a":{}}}`, ["the user 'a'"]],
+  ['{"users":{"a":{"role":"reader","role":"operator"}}}', ["the field 'role' of the user 'a'"]],
+  ['{"users":{},"users":{}}', ['"users"']],
+])("the users file %s repeats %j", (text, repeated) => {
+  expect(repeatWarnings(text).map((warning) => warning.split(" appears")[0])).toEqual(repeated);
 });
