@@ -106,7 +106,10 @@ async function sampleRun(
   let counting: Promise<void> | undefined;
   for (let nth = 1; nth <= SAMPLES; nth++) {
     const atSeconds = (nth * 60 * minutes) / SAMPLES;
-    await sleep(Math.max(0, begun + 1_000 * atSeconds - performance.now()));
+    const waitMs = begun + 1_000 * atSeconds - performance.now();
+    // On a busy machine, the previous sample may have taken longer than the interval.
+    if (waitMs < 0) continue;
+    await sleep(waitMs);
     const totals = totalsNow();
     const sample: ChurnSample = {
       atSeconds,
@@ -117,7 +120,7 @@ async function sampleRun(
     };
     before = totals;
     samples.push(sample);
-    if (nth % SAMPLES_PER_COUNT !== 0) continue;
+    if (samples.length % SAMPLES_PER_COUNT !== 0) continue;
     counting ??= countRows(cluster, sample).finally(() => (counting = undefined));
   }
   await counting;

@@ -131,8 +131,6 @@ export class Scrub extends Worker {
   #failedTimeSlices = 0;
   readonly #modules: ScrubModules;
   readonly #repairs: Repairs;
-  /** The current time slice cannot count as evidence. */
-  #isRepairOnly = false;
   /** A pass is about to begin, and so also serves any request that arrives now. */
   #isAboutToBegin = false;
   /** So far in this time slice, all replicas of every key were compared, and all differences were repaired. */
@@ -168,7 +166,6 @@ export class Scrub extends Worker {
     this.#isAboutToBegin = false;
     this.pace.beginPass();
     while (!this.isStopped) {
-      this.#isRepairOnly = false;
       let end = await this.#evidenceTimeSlice();
       if (end === "no-evidence") end = await this.#repairOnlyTimeSlice();
       if (end === "at-last-key") break;
@@ -237,7 +234,6 @@ export class Scrub extends Worker {
   }
 
   async #repairOnlyTimeSlice(): Promise<TimeSliceEnd> {
-    this.#isRepairOnly = true;
     const next = await this.#compareTimeSlice((await this.#repairOnlyCursor.load()) ?? START);
     if (!this.isStopped) await this.#repairOnlyCursor.save(next);
     if (next !== undefined) return "keys-left";
@@ -336,8 +332,7 @@ export class Scrub extends Worker {
     const responses = await this.#request(group, after);
     const tookMs = clock.now() - begun;
     const { keys, through } = await this.#compareResponses(group, responses);
-    const page = { records: keys, sharedBy: group.replicas.length, tookMs };
-    await (this.#isRepairOnly ? this.pace.paceAtBaseRate(page) : this.pace.pace(page));
+    await this.pace.pace({ records: keys, sharedBy: group.replicas.length, tookMs });
     return through;
   }
 

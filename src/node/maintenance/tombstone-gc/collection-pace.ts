@@ -103,7 +103,7 @@ export class CollectionPace {
     if (!this.#isLongPass) this.#longPassPerSecond = undefined;
   }
 
-  /** Pauses after a page that brings collection closer. */
+  /** Call this after each page, to pause. */
   async pace({ records, collected = 0, sharedBy = 1, tookMs }: Page): Promise<void> {
     const { clock, resumedAt } = this.#worker;
     const now = clock.now();
@@ -118,15 +118,6 @@ export class CollectionPace {
     this.#covered += records * sharedBy;
     const achieved = this.#achieved.sample(clock.now(), this.#covered);
     if (this.#isLongPass) this.#longPassPerSecond = achieved;
-  }
-
-  /** Pauses after a page that cannot bring collection closer, as while a member is down. */
-  async paceAtBaseRate({ records, tookMs }: Page): Promise<void> {
-    this.beginPass();
-    this.#longPassPerSecond = undefined;
-    this.#requiredPerSecond = 0;
-    this.#pageRecords = PAGE_RECORDS.min;
-    await this.#pacer.pace(records, tookMs);
   }
 
   get #isLongPass(): boolean {
