@@ -3,7 +3,7 @@
  * logs. It reads a copy made of hard links, so it works for every release, and costs the node no CPU time.
  */
 import { copyFileSync, linkSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
-import { setPriority } from "node:os";
+import { getPriority, setPriority } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { Level } from "level";
@@ -41,7 +41,8 @@ function sizeOf(folder: string, name: string): number {
 
 for (let attempt = 1; !(await copyDatabase()); attempt++)
   if (attempt === ATTEMPTS_MAX) throw new Error(`${database} changes too fast to be copied`);
-setPriority(19);
+// Clients come first, but the count must also end on a saturated machine.
+setPriority(Math.min(19, getPriority() + 5));
 const db = new Level<Uint8Array>(scratch, { keyEncoding: "buffer", writeBufferSize: 2 ** 28 });
 const iterator = db.keys({ highWaterMarkBytes: 2 ** 20 });
 let rows = 0;
