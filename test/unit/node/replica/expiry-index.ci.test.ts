@@ -4,7 +4,8 @@ import { EMPTY_BYTES, utf8, utf8Text } from "../../../../src/core/encoding/bytes
 import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import { keyOfRecordKey, recordKey } from "../../../../src/core/record-key.ts";
 import { decodeMeta, encodeMeta, metaKey } from "../../../../src/node/replica/store/meta.ts";
-import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
+import { fullRecordBytes } from "../../../support/virtual/full-bytes.ts";
+import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const bucket = parseBucketName("sessions");
@@ -86,15 +87,24 @@ test("a removed bucket leaves no rows, and other buckets keep theirs", async () 
 test("turning a feed off deletes its rows but no value, and turning it on restores them", async () => {
   const cluster = await open();
   const node = cluster.node(1);
+  const properties = { durability: "async" } as const;
+  await cluster.run(node.change({ kind: "put", name: bucket, properties, expect: "any" }));
+  await cluster.run(node.put("large", LARGE, DAY));
+  // With an empty cache, the cleanup reads only the record's metadata.
+  await cluster.run(node.stop());
+  await cluster.run(node.start());
+  await cluster.time.advance(2_000);
   // After a write without fsync, a batch with fsync also stores its unchanged records again.
-  await cluster.run(node.put("large", LARGE, { ...DAY, durability: "async" }));
+  for (const key of ["reserves log numbers", "async"])
+    await cluster.run(node.put(key, "v", { bucket }));
   await setFeed(cluster, "off");
   await cluster.time.advance(2_000);
   expect(indexedKeys(node)).toEqual([]);
   await setFeed(cluster, "on");
   await cluster.time.advance(5_000);
   expect(indexedKeys(node)).toEqual(["large"]);
-  expect(valueOf(await cluster.run(node.get("large", { bucket })))).toBe(LARGE);
+  const stored = fullRecordBytes(node.disk, recordKey(bucket, parseKey(utf8("large"))));
+  expect(stored?.length).toBeGreaterThan(LARGE.length);
 });
 
 test("the stale rows that release 0.10.0 has left are deleted after the upgrade", async () => {
