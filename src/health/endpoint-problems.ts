@@ -3,6 +3,28 @@ import { dnsRemedy } from "./network/dns.ts";
 import { remedyForRefused } from "./refusals.ts";
 import { about, type EndpointReport, type Problem } from "./report.ts";
 
+const PASS_CREDENTIALS =
+  "Pass the certificate of the nodes' CA with --ca. If the nodes authenticate clients, pass your certificate with --cert and --key, or your token with --token-file. If a proxy rejects the request, check its rules.";
+/** The refusals that no other credentials fix. A node names the error's code, and kv's own TLS library its text. */
+const REFUSAL_ADVICE: readonly (readonly [RegExp, string])[] = [
+  [
+    /CERT_(HAS_EXPIRED|NOT_YET_VALID)/,
+    "Your own certificate, or its CA's, is not valid by the node's clock. Check that clock, or pass a new certificate with --cert and --key.",
+  ],
+  [
+    /certificate has expired/,
+    "Check this machine's clock. If it is right, run `kv cert renew DIR` and install the bundles, or replace the node's --tls-cert. No restart is needed. If the CA has expired, also pass the renewed one with --ca.",
+  ],
+  [
+    /certificate is not yet valid/,
+    "Correct the clock of this machine, or of the one that issued the certificate. In the second case, run `kv cert renew DIR` there and install the bundles, or replace the node's --tls-cert.",
+  ],
+  [
+    /does not match certificate's altnames/,
+    "Use one of the certificate's names in -e. To add a name, run `kv init DIR --replace ID --names HOST` and install the bundle, or replace the node's --tls-cert.",
+  ],
+];
+
 export function endpointProblems(report: EndpointReport): readonly Problem[] {
   const node = report.state === "silent" ? report.endpoint : report.status?.node;
   const problems = problemsOf(report);
@@ -29,8 +51,7 @@ function problemsOf({ endpoint, state, reason, status }: EndpointReport): readon
       return [
         {
           what: `authentication between kv and ${endpoint} failed${why}`,
-          advice:
-            "Pass the certificate of the nodes' CA with --ca. If the nodes authenticate clients, pass your certificate with --cert and --key, or your token with --token-file. If a proxy rejects the request, check its rules.",
+          advice: REFUSAL_ADVICE.find(([cause]) => cause.test(why))?.[1] ?? PASS_CREDENTIALS,
         },
       ];
     case "no-node":
