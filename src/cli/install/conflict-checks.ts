@@ -18,6 +18,7 @@ import {
 } from "../provision/bundle.ts";
 import { undoesCaChange } from "../provision/ca-order.ts";
 import { REBUILD } from "../provision/cluster-directory.ts";
+import { followsSecrets } from "../provision/rotation-plan.ts";
 import { parseConfigFile } from "../serve-options.ts";
 import { ifPresent, textOf, type Installation } from "./installation.ts";
 import {
@@ -150,14 +151,12 @@ export async function* checkRenewal(installation: Installation): AsyncGenerator<
     yield `The bundle is older than the installed one. ${REBUILD}`;
 }
 
-/** Allows only the two steps of a rotation: a new secret with the installed one as the former, then no former one. */
 export function* checkSecret({ machine, source }: Installation): Generator<string> {
-  const secretsIn = (folder: string): readonly (string | undefined)[] =>
-    [BUNDLE_FILES.secretFile, FORMER_SECRET_FILE].map((name) => textOf(folder, name)?.trim());
-  const [installed, installedFormer] = secretsIn(join(machine.root, CONFIG_FOLDER));
-  const [secret, former = ROTATION_COMPLETE] = secretsIn(source);
-  if (installed === undefined || installed === former) return;
-  if (secret !== installed || (former !== ROTATION_COMPLETE && former !== installedFormer))
+  const secretsIn = (folder: string): readonly string[] =>
+    [BUNDLE_FILES.secretFile, FORMER_SECRET_FILE]
+      .flatMap((name) => textOf(folder, name)?.trim() ?? [])
+      .filter((text) => text !== ROTATION_COMPLETE);
+  if (!followsSecrets(secretsIn(source), secretsIn(join(machine.root, CONFIG_FOLDER))))
     yield `The bundle's secrets are not those in ${CONFIG_FOLDER}, nor their next rotation. Use the bundle that \`kv rotate DIR\` names.`;
 }
 

@@ -5,7 +5,13 @@ import { join } from "node:path";
 import { assert } from "../../core/assert.ts";
 import { changeFile } from "../files/change-file.ts";
 import { shellWord } from "../output/quoting.ts";
-import { BUNDLE_FILES, FORMER_SECRET_FILE, KEY_PAIR, REVISION_FILE } from "../provision/bundle.ts";
+import {
+  BUNDLE_FILES,
+  FORMER_SECRET_FILE,
+  KEY_PAIR,
+  PROXY_FILE,
+  REVISION_FILE,
+} from "../provision/bundle.ts";
 import { parseConfigFile } from "../serve-options.ts";
 import { isEmpty } from "./conflict-checks.ts";
 import { accountOf, ifPresent, textOf, type Installation } from "./installation.ts";
@@ -78,7 +84,12 @@ function* configSteps({ machine, source, keyPairFolder, account }: Installation)
     yield { text: `set up ${CONFIG_FOLDER}, readable for the group ${SERVICE}`, apply };
   }
   // The former secret goes first, so that an interrupted rotation never loses the secret in use.
-  for (const name of [FORMER_SECRET_FILE, ...Object.values(BUNDLE_FILES), REVISION_FILE]) {
+  for (const name of [
+    FORMER_SECRET_FILE,
+    ...Object.values(BUNDLE_FILES),
+    PROXY_FILE,
+    REVISION_FILE,
+  ]) {
     const path = join(folder, name);
     const text = textOf(KEY_PAIR.includes(name) ? keyPairFolder : source, name);
     const hasChanged = text !== textOf(path);

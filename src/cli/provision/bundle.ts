@@ -25,6 +25,9 @@ export const KEY_PAIR: readonly string[] = [BUNDLE_FILES.tlsCert, BUNDLE_FILES.t
 /** A bundle gets this file with the first rotation of the cluster's secret. */
 export const FORMER_SECRET_FILE = "secret-former";
 
+/** Where nginx runs, unless that is the default. No node reads it, but `kv init --recover` has no other source. */
+export const PROXY_FILE = "proxy.json";
+
 /** Starts with the time of the bundle's last change. Bundles of release 0.9.0 lack it. */
 export const REVISION_FILE = "revision";
 

@@ -6,7 +6,7 @@ export function caName(generation: number): string {
 }
 
 /** 1 for a cluster's first CA, and one more after each rotation; 0 for a CA that `kv` did not create. */
-export function generationOf({ subject }: CertificateFacts): number {
+export function generationOf({ subject }: Pick<CertificateFacts, "subject">): number {
   const match = /^OU=[^,]+, CN=Quorate CA(?: (\d+))?$/.exec(subject);
   return match === null ? 0 : Number(match[1] ?? 1);
 }

@@ -7,14 +7,15 @@ import {
 import { join } from "node:path";
 import type { CertificateFacts } from "../../core/access/credential-status.ts";
 import type { Address } from "../../core/address.ts";
+import { messageOf } from "../../core/errors.ts";
 import { factsOf } from "../../node/io/files/certificate-chain.ts";
 import { certificateProblem } from "../../node/io/files/certificate-check.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { shellWord } from "../output/quoting.ts";
 import { UPSTREAM_NAME_DEFAULT } from "../proxy/flags.ts";
-import { BUNDLE_FILES, readCertificates } from "./bundle.ts";
+import { BUNDLE_FILES, KEY_PAIR, readCertificate, readCertificates } from "./bundle.ts";
 import { caName, generationOf } from "./ca-order.ts";
-import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
+import { FILES, REBUILD, type ClusterDirectory } from "./cluster-directory.ts";
 import type { Inventory } from "./inventory.ts";
 import type { Ca, Leaf } from "./x509.ts";
 
@@ -101,16 +102,81 @@ async function addCa(directory: ClusterDirectory, cluster: string, keyFile: stri
   await directory.write(keyFile, pemOf(key));
 }
 
-/** An intermediate CA is left to its issuer. @returns whether it was due */
-export async function renewCaIfDue(directory: ClusterDirectory): Promise<boolean> {
+/**
+ * Invariant: ca.pem is replaced only by a CA that verifies the certificates of the old one, because the directory may
+ * have no other copy, and every bundle gets this file. An intermediate CA is left to its issuer.
+ * @returns whether it was due
+ */
+export async function renewCaIfDue(
+  directory: ClusterDirectory,
+  inventory: Inventory,
+): Promise<boolean> {
   const ca = await readCa(directory);
   const own = new X509Certificate(ca.pem);
   const { validFromMs, validToMs } = factsOf(own);
-  const isDue = validFromMs > Date.now() || validToMs < Date.now() + CA_RENEWAL_DAYS * DAY_MS;
+  const isDue =
+    validFromMs > Date.now() ||
+    validToMs < Date.now() + CA_RENEWAL_DAYS * DAY_MS ||
+    !own.checkIssued(own);
   if (!isDue || !own.verify(own.publicKey)) return false;
   const x509 = await import("./x509.ts");
-  await directory.write(FILES.ca, (await x509.renewCa(ca, CA_DAYS * DAY_MS)) + ca.otherPems);
-  return true;
+  let problem: string | undefined;
+  for (const serial of ["new", "same"] as const) {
+    const pem = await x509.renewCa(ca, { lifetimeMs: CA_DAYS * DAY_MS, serial });
+    problem = await renewalProblem(pem, ca, { directory, inventory });
+    if (problem !== undefined) continue;
+    await directory.write(FILES.ca, pem + ca.otherPems);
+    return true;
+  }
+  const advice = `Replace the CA with \`kv rotate ${shellWord(directory.path)} --start ca\`.`;
+  throw new CliError(EXIT.usage, `the renewed CA was not written: ${problem}`, advice);
+}
+
+async function renewalProblem(
+  renewed: string,
+  ca: Ca,
+  { directory, inventory }: { readonly directory: ClusterDirectory; readonly inventory: Inventory },
+): Promise<string | undefined> {
+  const x509 = await import("./x509.ts");
+  const [before, after] = [new X509Certificate(ca.pem), new X509Certificate(renewed)];
+  for (const server of serversOf(inventory)) {
+    const { name, certFile, hosts, isClient } = server;
+    // The present certificate may have expired, which would hide other errors of a handshake.
+    const key = newKey();
+    const cert = await x509.issue({ ...server, key, lifetimeMs: DAY_MS }, ca);
+    const use = { host: hosts[0], isClient, wallMs: Date.now() };
+    const problem = await certificateProblem({ cert, key: pemOf(key), ca: renewed }, use);
+    if (problem !== undefined) return `with it, a certificate of ${name} ${problem}`;
+    const present = await readCertificate(directory.pathOf(certFile)).catch(() => undefined);
+    if (present?.checkIssued(before) === true && !present.checkIssued(after))
+      return `it does not verify ${directory.pathOf(certFile)}`;
+  }
+  return undefined;
+}
+
+/** @throws CliError if a bundle's certificate works with the bundle's CA file, but not with the directory's */
+export async function checkCaFile(
+  directory: ClusterDirectory,
+  { nodes }: Inventory,
+): Promise<void> {
+  const ca = await directory.read(FILES.ca);
+  const use = { isClient: true, wallMs: Date.now() };
+  for (const { id } of nodes) {
+    const [cert, key, own] = await Promise.all(
+      [...KEY_PAIR, FILES.ca].map((name) => directory.readOptional(join(id, name))),
+    );
+    if (cert === undefined || key === undefined || own === undefined || own === ca) continue;
+    // Damaged files of the bundle are no reason to keep them.
+    const problemWith = (pem: string): Promise<string | undefined> =>
+      certificateProblem({ cert, key, ca: pem }, use).catch(messageOf);
+    const problem = await problemWith(ca);
+    if (problem === undefined || (await problemWith(own)) !== undefined) continue;
+    throw new CliError(
+      EXIT.usage,
+      `${directory.pathOf(FILES.ca)} was not copied into the bundles: with it, the certificate of ${id} ${problem}`,
+      `Restore it from ${directory.pathOf(join(id, FILES.ca))}, or run \`kv cert renew ${shellWord(directory.path)}\`.`,
+    );
+  }
 }
 
 interface Issuance {
@@ -162,9 +228,13 @@ export async function readCa(
   keyFile: string = FILES.caKey,
 ): Promise<Ca & { readonly otherPems: string }> {
   const rotate = `kv rotate ${shellWord(directory.path)}`;
+  // No rotation of the CA can start during another.
+  const ifLost = directory.has(FILES.formerCa)
+    ? REBUILD
+    : `If it is lost, replace the CA with \`${rotate} --start ca\`.`;
   const advice = directory.has(FILES.nextCaKey)
     ? `The new CA can sign once the nodes trust it: run \`${rotate}\`.`
-    : `If it is lost, replace the CA with \`${rotate} --start ca\`.`;
+    : ifLost;
   if (!directory.has(keyFile))
     throw new CliError(EXIT.usage, `${directory.pathOf(keyFile)} is missing`, advice);
   const key = await readKey(directory, keyFile);

@@ -1,8 +1,15 @@
+import type { KvClient } from "../../client/client.ts";
 import { exposureWarnings } from "../../node/io/files/exposure.ts";
 import { changeFile } from "../files/change-file.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
 import { fallbackOf } from "../users/tokens.ts";
-import { DAYS_DEFAULT, issueCertificates, serversOf, type Server } from "./certificates.ts";
+import {
+  checkCaFile,
+  DAYS_DEFAULT,
+  issueCertificates,
+  serversOf,
+  type Server,
+} from "./certificates.ts";
 import { FILES, PRIVATE, type ClusterDirectory } from "./cluster-directory.ts";
 import { openClusterClient, queryCluster, type ClusterState } from "./cluster-state.ts";
 import type { Context } from "./context.ts";
@@ -45,7 +52,7 @@ async function withInventory<T extends { readonly inventory: Inventory }>(
  * @param renewalDays renews all certificates. That neither reads nor changes a profile, because a cron job may run it.
  */
 export function changeCluster(
-  edit: (current: ClusterState) => Promise<Inventory> | Inventory,
+  edit: (current: ClusterState, client: KvClient) => Promise<Inventory> | Inventory,
   context: Context,
   { renewalDays }: { readonly renewalDays?: number } = {},
 ): Promise<Outcome & { readonly state: ClusterState }> {
@@ -61,7 +68,7 @@ export function changeCluster(
       await output.warn(text);
     await using client = await openClusterClient(before, context);
     const state = await queryCluster(client, before, context);
-    const inventory = { ...(await edit(state)), profile };
+    const inventory = { ...(await edit(state, client)), profile };
     checkNodes(inventory.nodes);
     const savesFallback =
       command.getOptionValue("tokenFallback") === true ||
@@ -83,6 +90,7 @@ export function changeCluster(
       isDue,
       outdated,
     });
+    await checkCaFile(directory, inventory);
     await writeBundles(directory, inventory, before.nodes);
     // The bundles may have a revoked token and former peers, so they must not outrank the installed ones.
     if (!state.isTokenRejected)
@@ -90,7 +98,7 @@ export function changeCluster(
     const configs = await writeServiceConfigs(directory, inventory, output);
     const kv = isRenewal
       ? "kv"
-      : await saveProfile(directory, inventory, { before: before.nodes, env: shell.env });
+      : await saveProfile(directory, inventory, { before, env: shell.env });
     return { inventory, kv, configs, state };
   });
 }

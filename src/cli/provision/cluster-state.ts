@@ -17,10 +17,16 @@ import { examine } from "../status/examine.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
 import { fallbackOf } from "../users/tokens.ts";
 import { canonicalHost, readCertificates } from "./bundle.ts";
-import { undoesCaChange } from "./ca-order.ts";
+import { generationOf } from "./ca-order.ts";
 import { certFileOf, factsIn, IMPLIED_HOSTS } from "./certificates.ts";
 import type { Context } from "./context.ts";
 import { FILES, REBUILD, type ClusterDirectory } from "./cluster-directory.ts";
+import {
+  leadOver,
+  signingGeneration,
+  type DirectoryCredentials,
+  type Lead,
+} from "./directory-age.ts";
 import { asPeer, endpointOf, isMember, type Inventory, type InventoryNode } from "./inventory.ts";
 import { servedCertificate } from "./served-certificate.ts";
 import { defaultBind } from "./write-bundles.ts";
@@ -104,11 +110,7 @@ export async function adopt(
   { directory, output }: Context,
   files = directory,
 ): Promise<ClusterState> {
-  const advice = files === directory ? REBUILD : "Run the command on that node's machine instead.";
-  await checkCurrent(files, snapshot, {
-    name: files === directory ? directory.path : "this bundle",
-    advice,
-  });
+  await checkCurrent(directory, snapshot, files);
   const members = snapshot.source.members.map(({ id, zone, peerAddress }) => ({
     id,
     zone: zone ?? undefined,
@@ -183,48 +185,51 @@ function reportedNode(report: NodeReport): InventoryNode | undefined {
   };
 }
 
-/** Bundles from a directory that fails this check would cut a member off, or bring back a retired secret or CA. */
+/** @param files the draft, while the directory is being rebuilt */
 async function checkCurrent(
   directory: ClusterDirectory,
-  { nodes }: ClusterSnapshot,
-  { name, advice }: { readonly name: string; readonly advice: string },
+  { source, nodes }: ClusterSnapshot,
+  files: ClusterDirectory,
 ): Promise<void> {
-  const secrets = await secretsIn(directory);
-  const cas = await factsIn(directory, FILES.ca);
-  const members = nodes.flatMap(({ node, status }) => {
+  const reporting = nodes.flatMap(({ node, status }) => {
     const loaded = status?.credentials?.loaded;
-    return loaded === undefined || status?.role === "coordinator" ? [] : { node, ...loaded };
+    return loaded === undefined || status?.role === "coordinator" ? [] : { id: node, ...loaded };
   });
-  for (const { node, secrets: inUse, nextSecrets = [], tls } of members) {
-    const isLacking = (it: string | undefined): boolean =>
-      it !== undefined && !secrets.includes(it);
-    if (directory.has(FILES.secret) && [inUse[0], nextSecrets[0]].some(isLacking)) {
-      const byHand = `If you are changing the secret by hand, keep the old one in ${FILES.formerSecret} until every node has restarted.`;
-      throw new CliError(
-        EXIT.conflict,
-        `${node} has a secret that ${name} lacks`,
-        `${advice} ${byHand}`,
-      );
-    }
-    if (undoesCaChange(cas, tls?.cas ?? []))
-      throw new CliError(EXIT.conflict, `${node} has a later CA file than ${name}`, advice);
-  }
-  const lists = members.flatMap((it) => [it.secrets.join(), it.nextSecrets?.join()]);
-  if (secrets.length > 1 && lists.length > 0 && lists.every((list) => list === secrets[0]))
-    throw new CliError(
-      EXIT.conflict,
-      `the cluster has retired the former secret of ${name}`,
-      `Delete its file ${FILES.formerSecret}.`,
-    );
+  const lead = leadOver(await credentialsIn(files), reporting, source.members.length);
+  if (lead === undefined) return;
+  if (files === directory) throw outdatedError(lead, directory);
+  const advice = `Run the command on the machine of ${lead.id} instead.`;
+  throw new CliError(EXIT.conflict, leadText(lead, "this bundle"), advice);
 }
 
-/** The fingerprints of the directory's secrets, as a node reports them. */
-export async function secretsIn(directory: ClusterDirectory): Promise<readonly string[]> {
-  const texts = [
-    await directory.readOptional(FILES.secret),
-    await directory.readOptional(FILES.formerSecret),
-  ];
-  return secretFingerprints(texts.flatMap((text) => text?.trim() ?? []));
+function outdatedError(lead: Lead, directory: ClusterDirectory): CliError {
+  const advice = {
+    secret: `${REBUILD} If you are changing the secret by hand, keep the old one in ${FILES.formerSecret} until every node has restarted.`,
+    "ca-file": REBUILD,
+    certificate: REBUILD,
+    "retired-secret": `Delete its file ${FILES.formerSecret}.`,
+  };
+  return new CliError(EXIT.conflict, leadText(lead, directory.path), advice[lead.kind]);
+}
+
+function leadText({ id, kind }: Lead, name: string): string {
+  return {
+    secret: `${id} has a secret that ${name} lacks`,
+    "ca-file": `${id} has a later CA file than ${name}`,
+    certificate: `${id} has a certificate from a later CA than the one that signs for ${name}`,
+    "retired-secret": `${id} has retired the former secret of ${name}`,
+  }[kind];
+}
+
+export async function credentialsIn(directory: ClusterDirectory): Promise<DirectoryCredentials> {
+  const names = directory.has(FILES.secret) ? [FILES.secret, FILES.formerSecret] : [];
+  const texts = await Promise.all(names.map((name) => directory.readOptional(name)));
+  const switching = directory.has(FILES.formerCa) ? "switch" : undefined;
+  return {
+    secrets: secretFingerprints(texts.flatMap((text) => text?.trim() ?? [])),
+    cas: await factsIn(directory, FILES.ca),
+    caStage: directory.has(FILES.nextCaKey) ? "accept" : switching,
+  };
 }
 
 /** Without a quorum, a surviving member still knows which nodes have joined. */
@@ -244,6 +249,7 @@ async function assumed(
     const message = `the certificates of ${ids} are from a CA that ${directory.path} lacks`;
     throw new CliError(EXIT.conflict, message, REBUILD);
   }
+  await checkIssuers(before, reports, directory);
   const reported = reports.flatMap(({ status }) =>
     status && isMember(before, status.node) ? status.members : [],
   );
@@ -258,6 +264,21 @@ async function assumed(
     `assuming that the members are ${ids}, because no node confirmed them (${cause?.endpoint}: ${cause?.reason ?? "not ready"})${advice}`,
   );
   return { ...before, members };
+}
+
+/** A node that sends no report, as when the directory's token is revoked, still shows who signed its certificate. */
+async function checkIssuers(
+  { name, nodes }: Inventory,
+  reports: readonly EndpointReport[],
+  directory: ClusterDirectory,
+): Promise<void> {
+  const signing = signingGeneration(await credentialsIn(directory));
+  for (const node of nodes.filter((_, at) => reports[at]?.state !== "unreachable")) {
+    const served = await servedCertificate(node).catch(() => undefined);
+    const subject = served && new X509Certificate(served.raw).issuer.replaceAll("\n", ", ");
+    if (subject?.startsWith(`OU=${name},`) === true && generationOf({ subject }) > signing)
+      throw outdatedError({ id: node.id, kind: "certificate" }, directory);
+  }
 }
 
 function rejectsToken({ state, reason }: EndpointReport): boolean {

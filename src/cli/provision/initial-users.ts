@@ -59,7 +59,10 @@ function isOperator({ role }: User): boolean {
 }
 
 /** @returns undefined if the cluster stores no users, or does not show them to this caller */
-async function storedUsers(client: KvClient, signal: AbortSignal): Promise<Users | undefined> {
+export async function storedUsers(
+  client: KvClient,
+  signal: AbortSignal,
+): Promise<Users | undefined> {
   try {
     const exported = await client.admin.exportUsers({ timeoutMs: QUERY_TIMEOUT_MS, signal });
     const { users } = parseStoredUsers(exported);

@@ -6,6 +6,7 @@ import { messageOf } from "../../core/errors.ts";
 import { parseClusterId, parseNodeId } from "../../core/ids.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
+import type { Loss } from "./rotation-plan.ts";
 
 export interface Inventory {
   readonly version: 1;
@@ -17,7 +18,11 @@ export interface Inventory {
   readonly members: readonly Peer[];
   /** nginx's port, and the hosts in its certificate. */
   readonly proxy: { readonly hosts: readonly string[]; readonly port: number };
+  /** Set by `kv init --recover`, until `kv rotate` is done. */
+  readonly loss?: Loss | undefined;
 }
+
+export const PROXY_DEFAULT: Inventory["proxy"] = { hosts: [], port: 8443 };
 
 export interface InventoryNode extends Address {
   readonly id: string;

@@ -8,7 +8,7 @@ import type { InventoryNode } from "./inventory.ts";
 
 export const NODE_FORM = "[ID[@ZONE]=]HOST[:PORT[:PEER_PORT]]";
 const CLIENT_PORT = 7080;
-const PEER_PORT_OFFSET = 100;
+export const PEER_PORT_OFFSET = 100;
 
 /** @throws CliError or KvError that quotes the wrong part */
 export function parseNode(text: string, defaultId: string): Omit<InventoryNode, "bind" | "names"> {

@@ -1,4 +1,5 @@
 import { resolve } from "node:path";
+import { parseAddress } from "../../core/address.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { shellWord } from "../output/quoting.ts";
 import type { Env } from "../settings/effective.ts";
@@ -7,6 +8,7 @@ import { isProfileName } from "../settings/profiles.ts";
 import { listOf, type SettingName } from "../settings/table.ts";
 import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
 import { endpointOf, type Inventory, type InventoryNode } from "./inventory.ts";
+import { PEER_PORT_OFFSET } from "./node-arguments.ts";
 
 /** These take precedence over the default profile. */
 const VARIABLES = ["KV_PROFILE", "KV_ENDPOINTS", "KV_CA", "KV_TOKEN_FILE"];
@@ -40,7 +42,7 @@ export async function checkProfile(
 export async function saveProfile(
   directory: ClusterDirectory,
   { profile: name, nodes }: Inventory,
-  { before, env }: { readonly before?: readonly InventoryNode[]; readonly env: Env },
+  { before, env }: { readonly before?: Inventory; readonly env: Env },
 ): Promise<string> {
   const now = nodes.map(endpointOf);
   const ca = resolve(directory.pathOf(FILES.ca));
@@ -50,7 +52,7 @@ export async function saveProfile(
     return ["kv", "-e", now.join(), "--ca", ca, "--token-file", token].map(shellWord).join(" ");
   await file.change(({ current, profiles }) => {
     const old = before && profiles.get(name);
-    const was = old && before.map(endpointOf);
+    const was = old && [...before.nodes.map(endpointOf), ...replacedEndpoints(before, nodes)];
     const kept = listOf(old?.get("endpoints") ?? "").filter(
       (one) => now.includes(one) || !was?.includes(one),
     );
@@ -69,4 +71,20 @@ export async function saveProfile(
   });
   const isDefault = (await file.read()).current === name && !VARIABLES.some((one) => env[one]);
   return isDefault ? "kv" : `kv --profile ${name}`;
+}
+
+/**
+ * A profile outlasts a lost directory, so it may list a dead member that the rebuilt one has no bundle for. Only that
+ * member's peer address is known. Its client port was probably the default for it, or that of another node.
+ */
+function replacedEndpoints(before: Inventory, nodes: readonly InventoryNode[]): readonly string[] {
+  const hasBundle = (id: string, among: typeof nodes): boolean => among.some((it) => it.id === id);
+  return before.members
+    .filter(({ id }) => !hasBundle(id, before.nodes) && hasBundle(id, nodes))
+    .flatMap(({ peerAddress }) => {
+      const { host, port: peerPort } = parseAddress(peerAddress);
+      const ports = [peerPort - PEER_PORT_OFFSET, ...nodes.map(({ port }) => port)];
+      return ports.map((port) => endpointOf({ host, port }));
+    })
+    .filter((endpoint) => !nodes.map(endpointOf).includes(endpoint));
 }

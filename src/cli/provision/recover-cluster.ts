@@ -5,9 +5,10 @@ import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { KvClient } from "../../client/client.ts";
 import { parseStoredUsers } from "../../core/access/stored-users.ts";
-import { usersJson } from "../../core/access/users.ts";
+import { usersJson, type Users } from "../../core/access/users.ts";
 import type { Config } from "../../core/config/config.ts";
 import { UNUSED_BY_COORDINATORS } from "../../core/config/parse-config.ts";
+import { messageOf } from "../../core/errors.ts";
 import { parseNodeId } from "../../core/ids.ts";
 import { openSecret } from "../../node/io/files/open-secret.ts";
 import { CliError, EXIT } from "../exit-code.ts";
@@ -18,13 +19,16 @@ import { openClient } from "../open-client.ts";
 import { parseConfigFile, parseServeOptions } from "../serve-options.ts";
 import { examine } from "../status/examine.ts";
 import { newToken } from "../users/tokens.ts";
-import { BUNDLE_FILES, bundleOptions } from "./bundle.ts";
+import { readUsers } from "../users/user-store.ts";
+import { BUNDLE_FILES, bundleOptions, PROXY_FILE } from "./bundle.ts";
 import { addNextCa } from "./certificates.ts";
 import type { Context } from "./context.ts";
 import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
-import { adopt } from "./cluster-state.ts";
+import { adopt, credentialsIn } from "./cluster-state.ts";
 import { buildDirectory, writeDerivedFiles, writeTokens } from "./create-cluster.ts";
-import { checkNodes, jsonText, type Inventory } from "./inventory.ts";
+import { checkNodes, jsonText, PROXY_DEFAULT, type Inventory } from "./inventory.ts";
+import { parseHost, parsePort } from "./node-arguments.ts";
+import type { Loss } from "./rotation-plan.ts";
 
 const READY_TIMEOUT_MS = 30_000;
 const POLL_MS = 250;
@@ -32,18 +36,19 @@ const POLL_MS = 250;
 const CHANGE_TIMEOUT_MS = 40_000;
 const OWN_OPTIONS = ["id", "role", "listen", "peerListen", "peers"];
 
-export interface Recovery {
-  readonly inventory: Inventory;
-  /** The users whose tokens the lost directory may have had. They still work, because others may use copies. */
-  readonly formerUsers: readonly string[];
+interface Wanted {
+  readonly profile?: string | undefined;
+  /** Further hosts of nginx. */
+  readonly proxy?: readonly string[] | undefined;
+  readonly proxyPort?: number | undefined;
 }
 
 /** The new CA signs nothing yet: `kv rotate` makes the nodes trust it first. Until then they keep their certificates. */
 export async function recoverCluster(
   source: string,
-  wanted: Pick<Inventory, "proxy"> & { readonly profile: string | undefined },
+  wanted: Wanted,
   context: Context,
-): Promise<Recovery> {
+): Promise<Inventory> {
   const { output, shell } = context;
   const env = variablesOf(textOf(source, "quorate.env") ?? "");
   const config = parseServeOptions({ flags: new Map(), env, file: await bundleOptions(source) });
@@ -56,20 +61,22 @@ export async function recoverCluster(
     await using access = await temporaryAccess(config, draft, shell.signal);
     const { client, endpoint } = access;
     const snapshot = await freshSnapshot(client, [endpoint], shell.signal);
-    const { proxy, profile = name } = wanted;
+    const { profile = name } = wanted;
+    const proxy = proxyOf(source, wanted);
     const empty: Inventory = { version: 1, name, profile, nodes: [], members: [], proxy };
-    const { inventory } = await adopt(empty, snapshot, context, draft);
-    if (inventory.nodes.length === 0)
+    const { inventory: found } = await adopt(empty, snapshot, context, draft);
+    if (found.nodes.length === 0)
       throw new CliError(
         EXIT.conflict,
         "no node runs release 0.10.0 or later",
         "Upgrade the cluster first.",
       );
-    checkNodes(inventory.nodes);
+    checkNodes(found.nodes);
     await addNextCa(draft, name);
-    await copyOptions(source, inventory, draft);
+    await copyOptions(source, found, draft);
 
     const { revision, users } = parseStoredUsers(await client.admin.exportUsers());
+    const inventory = { ...found, loss: await lossOf(source, users, draft) };
     const free = (base: string, number = 1): string => {
       const user = number === 1 ? base : `${base}-${number}`;
       return users.has(user) ? free(base, number + 1) : user;
@@ -82,16 +89,42 @@ export async function recoverCluster(
     await giveToCaller(draft.path, shell.env);
     // The only change to the cluster comes last, so that an earlier failure leaves nothing behind.
     if (users.size === 0)
-      await output.warn("the nodes use a users file: add the users in initial-users.json to it");
+      await output.warn(
+        "the nodes use a users file: add the users in initial-users.json to it, and remove those of the lost tokens",
+      );
     else {
       const change = { revision, users: { ...usersJson(users), ...added } };
       await client.admin.replaceUsers(change, { timeoutMs: CHANGE_TIMEOUT_MS });
     }
-    return {
-      inventory,
-      formerUsers: [...users.keys()].filter((it) => /^(operator|prometheus)(-\d+)?$/.test(it)),
-    };
+    return inventory;
   });
+}
+
+function proxyOf(source: string, { proxy: added = [], proxyPort }: Wanted): Inventory["proxy"] {
+  const text = textOf(source, PROXY_FILE) ?? jsonText(PROXY_DEFAULT);
+  try {
+    const { hosts, port } = JSON.parse(text) as Inventory["proxy"];
+    return {
+      hosts: [...new Set([...hosts.map(parseHost), ...added])],
+      port: proxyPort ?? parsePort(String(port)),
+    };
+  } catch (error) {
+    const message = `${join(source, PROXY_FILE)} is damaged: ${messageOf(error)}`;
+    throw new CliError(EXIT.usage, message, "Delete it, and pass --proxy and --proxy-port.");
+  }
+}
+
+/** The lost tokens keep working for now, because others may use copies of them. */
+async function lossOf(source: string, users: Users, draft: ClusterDirectory): Promise<Loss> {
+  const [secret = ""] = (await credentialsIn(draft)).secrets;
+  // A bundle's initial users are those whose tokens were in the directory, under whatever name.
+  const initial = await readUsers(join(source, BUNDLE_FILES.initialUsers), { mayBeMissing: true });
+  const lost = [...users.values()].flatMap(({ name, tokenSha256 }) =>
+    tokenSha256 !== undefined && (initial.has(name) || /^(operator|prometheus)(-\d+)?$/.test(name))
+      ? { name, tokenSha256 }
+      : [],
+  );
+  return { secret, users: lost, isTheft: false };
 }
 
 /**

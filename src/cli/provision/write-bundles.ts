@@ -5,9 +5,15 @@ import { addressText } from "../../core/address.ts";
 import { ROTATION_COMPLETE } from "../../core/config/config.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { parseConfigFile } from "../serve-options.ts";
-import { BUNDLE_FILES, REVISION_FILE, revisionOf } from "./bundle.ts";
+import { BUNDLE_FILES, PROXY_FILE, REVISION_FILE, revisionOf } from "./bundle.ts";
 import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
-import { jsonText, peersOf, type Inventory, type InventoryNode } from "./inventory.ts";
+import {
+  jsonText,
+  peersOf,
+  PROXY_DEFAULT,
+  type Inventory,
+  type InventoryNode,
+} from "./inventory.ts";
 
 /** A bundle's secret is replaced only if it stays as the former one. Otherwise its last copy could be lost. */
 export async function checkSecrets(
@@ -55,6 +61,9 @@ export async function writeBundles(
     const former = join(node.id, FILES.formerSecret);
     if (!isRotating && directory.has(former))
       await directory.write(former, `${ROTATION_COMPLETE}\n`);
+    const [proxyFile, proxy] = [join(node.id, PROXY_FILE), jsonText(inventory.proxy)];
+    if (proxy !== jsonText(PROXY_DEFAULT) || directory.has(proxyFile))
+      await directory.write(proxyFile, proxy);
     const file = join(node.id, BUNDLE_FILES.config);
     const kept = parseConfigFile(
       (await directory.readOptional(file)) ?? "{}",

@@ -39,10 +39,21 @@ export async function createCa(
   return sign({ subject: own, issuer: own, lifetimeMs, extensions });
 }
 
-/** Only the dates change, so the old and the new certificate each verify everything that the CA has signed. */
-export function renewCa({ pem, key }: Ca, lifetimeMs: number): Promise<string> {
-  const { subjectName: name, extensions } = new x509.X509Certificate(pem);
-  return sign({ subject: { name, key }, issuer: { name, key }, lifetimeMs, extensions });
+/**
+ * Keeps the name, key and extensions, so the old and the new certificate each verify everything that the CA has signed.
+ * @param serial `same` for certificates that name their CA by its serial number. Firefox rejects two certificates with
+ *   one issuer and serial number, so it is only the second choice.
+ */
+export function renewCa(
+  { pem, key }: Ca,
+  { lifetimeMs, serial }: { readonly lifetimeMs: number; readonly serial: "new" | "same" },
+): Promise<string> {
+  const old = new x509.X509Certificate(pem);
+  const own = { name: old.subjectName, key };
+  // The two numbers differ in a CA that release 0.10.0 has renewed.
+  const named = old.getExtension(x509.AuthorityKeyIdentifierExtension)?.certId?.serialNumber;
+  const serialNumber = serial === "same" ? (named ?? old.serialNumber) : undefined;
+  return sign({ subject: own, issuer: own, lifetimeMs, extensions: old.extensions, serialNumber });
 }
 
 export async function issue(leaf: Leaf, ca: Ca): Promise<string> {
@@ -80,11 +91,15 @@ interface SigningRequest {
   readonly issuer: Party;
   readonly lifetimeMs: number;
   readonly extensions: readonly x509.Extension[];
+  /** Random by default. */
+  readonly serialNumber?: string | undefined;
 }
 
-async function sign({ subject, issuer, lifetimeMs, extensions }: SigningRequest): Promise<string> {
+async function sign(request: SigningRequest): Promise<string> {
+  const { subject, issuer, lifetimeMs, extensions, serialNumber } = request;
   const pkcs8 = issuer.key.export({ type: "pkcs8", format: "der" });
   const certificate = await x509.X509CertificateGenerator.create({
+    ...(serialNumber !== undefined && { serialNumber }),
     subject: subject.name,
     issuer: issuer.name,
     notBefore: new Date(Date.now() - BACKDATE_MS),

@@ -1,7 +1,7 @@
 // Real nodes on loopback run from the directory `prod`, while the commands use `old`, an earlier copy of it.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:https";
 import { join } from "node:path";
 import process from "node:process";
@@ -82,8 +82,12 @@ test("a rotation waits at each gate, and no copy from one of its stages can undo
   await restart();
   expect(await run("cert renew ~/before", 4)).toContain("n1 has a secret that");
   await expectStep("", "--clients-ready");
+  copy("accepting");
   await run("rotate ~/prod --clients-ready", 9);
   await expectStep(" --retire-now", "nginx at 127.0.0.1 serves another certificate");
+  expect(await run("cert renew ~/accepting", 4)).toContain("n1 has a certificate from a later CA");
+  writeFileSync(join(home, "accepting/operator.token"), "revoked");
+  expect(await run("cert renew ~/accepting", 4)).toContain("n1 has a certificate from a later CA");
   proxy.setSecureContext(proxyFiles());
   await expectStep("", "in 24 h");
   copy("during");
@@ -97,7 +101,8 @@ test("a rotation waits at each gate, and no copy from one of its stages can undo
 });
 
 test("a directory is rebuilt while a member is dead, which is then replaced", async () => {
-  await run(`init ~/prod ${at(0)} ${at(1)} ${at(2)}`);
+  await run(`init ~/prod ${at(0)} ${at(1)} ${at(2)} --proxy 127.0.0.2 --proxy-port ${ports[9]}`);
+  const { proxy } = JSON.parse(read("prod/inventory.json")) as { proxy: unknown };
   for (const id of ["n1", "n2", "n3"])
     cpSync(join(home, "prod", id), join(home, id), { recursive: true });
   const stops = new Map(["n1", "n2", "n3"].map((id) => [id, serve(id)]));
@@ -106,8 +111,9 @@ test("a directory is rebuilt while a member is dead, which is then replaced", as
   rmSync(join(home, "prod"), { recursive: true });
 
   expect(await run("init ~/prod --recover ~/n1")).toContain("the member n3 has no bundle");
+  expect(JSON.parse(read("prod/inventory.json"))).toMatchObject({ proxy });
   expect(await run(`init ~/prod --replace n3=${at(2)}`, 2)).toContain("kv rotate");
-  expect(await run("rotate ~/prod", 9)).toContain("--without n3");
+  expect(await run("rotate ~/prod --start secret", 9)).toContain("--without n3");
   await vi.waitFor(async () => {
     for (const id of ["n1", "n2"])
       cpSync(join(home, "prod", id), join(home, id), { recursive: true });
@@ -122,6 +128,37 @@ test("a directory is rebuilt while a member is dead, which is then replaced", as
     async () => expect(await run("rotate ~/prod", 9)).toContain("safe to restart n1"),
     WAIT,
   );
+});
+
+test("after a theft in the last stage of a rotation, done means a new secret, and names the tokens that still work", async () => {
+  await run(`init ~/prod ${at(0)}`);
+  let stop = (): Promise<void> => Promise.resolve();
+  const install = async (): Promise<void> => {
+    await stop();
+    cpSync(join(home, "prod/n1"), join(home, "n1"), { recursive: true });
+    stop = serve("n1");
+    await until("status");
+  };
+  await install();
+  await run("rotate ~/prod --start secret", 9);
+  await install();
+  const stolen = [read("prod/secret"), read("prod/secret-former")];
+  rmSync(join(home, "prod"), { recursive: true });
+
+  await run("init ~/prod --recover ~/n1");
+  expect(await run("rotate ~/prod --start secret", 9)).toContain("\n  kv user rm operator\n");
+  expect(await run("rotate ~/prod --start secret", 4)).toContain("has already started");
+  await run("user rm prometheus");
+  for (let stages = 0; stages < 3; stages++) {
+    await install();
+    await run("rotate ~/prod --clients-ready --retire-now", 9);
+  }
+  await install();
+  expect(await run("rotate ~/prod")).toMatch(/^done.*still work for operator\. Next/);
+  await run("user rm operator");
+  expect(await run("rotate ~/prod")).toMatch(/^done.*prod\n$/);
+  expect(stolen).not.toContain(read("n1/secret"));
+  expect(read("prod/inventory.json")).not.toContain("loss");
 });
 
 async function run(line: string, expected = 0): Promise<string> {

@@ -117,7 +117,7 @@ async function renew(context: Context, { days }: { readonly days: number }): Pro
   const { path } = directory;
   let caRenewed = false;
   const edit = async ({ inventory }: ClusterState): Promise<Inventory> => {
-    caRenewed = await renewCaIfDue(directory);
+    caRenewed = await renewCaIfDue(directory, inventory);
     return inventory;
   };
   const {

@@ -15,6 +15,7 @@ import {
   checkNodes,
   isMember,
   peerText,
+  PROXY_DEFAULT,
   type Inventory,
   type InventoryNode,
 } from "../../provision/inventory.ts";
@@ -24,7 +25,6 @@ import type { GlobalFlags } from "../../settings/global-flags.ts";
 import type { Shell } from "../../shell.ts";
 
 const MODES = ["add", "replace", "coordinator", "forget", "update", "recover"] as const;
-const PROXY_PORT = 8443;
 
 interface InitFlags
   extends
@@ -68,7 +68,7 @@ export function addInit(program: KvCommand, shell: Shell): void {
     )
     .option("--names <HOST,…>", "more names or addresses for these nodes' certificates", parseHosts)
     .option("--proxy <HOST,…>", "add names or addresses of nginx, besides localhost", parseHosts)
-    .option("--proxy-port <PORT>", `nginx's HTTPS port (default: ${PROXY_PORT})`, parsePort)
+    .option("--proxy-port <PORT>", `nginx's HTTPS port (default: ${PROXY_DEFAULT.port})`, parsePort)
     .option(
       "--token-fallback",
       "keep a copy of operator.token, which kv uses if that file is empty",
@@ -124,7 +124,7 @@ async function create(
 ): Promise<Result> {
   const name = asUsage("DIR", parseClusterId)(basename(resolve(context.directory.path)));
   const nodes = newNodes(texts, flags, () => false);
-  const { profile = name, proxy: hosts = [], proxyPort: port = PROXY_PORT } = flags;
+  const { profile = name, proxy: hosts = [], proxyPort: port = PROXY_DEFAULT.port } = flags;
   const members = nodes.flatMap(asPeer);
   const inventory: Inventory = {
     version: 1,
@@ -142,18 +142,17 @@ async function create(
 
 async function recover(source: string, flags: InitFlags, context: Context): Promise<number> {
   const { directory, output } = context;
-  const { profile, proxy: hosts = [], proxyPort: port = PROXY_PORT } = flags;
   const { recoverCluster } = await import("../../provision/recover-cluster.ts");
-  const { inventory, formerUsers } = await recoverCluster(
-    source,
-    { profile, proxy: { hosts, port } },
-    context,
-  );
-  const ids = inventory.nodes.map(({ id }) => id).join(", ");
+  const inventory = await recoverCluster(source, flags, context);
+  const { nodes, proxy, loss } = inventory;
+  const ids = nodes.map(({ id }) => id).join(", ");
+  const path = shellWord(basename(resolve(directory.path)));
   const next = [
     `# Move ${directory.path} to your workstation, and continue there.`,
-    `kv rotate ${shellWord(basename(resolve(directory.path)))}`,
-    ...formerUsers.map((user) => `# Once nothing uses its token: kv user rm ${user}`),
+    `# Unless nginx is at port ${proxy.port} of ${proxy.hosts.join(", ") || "localhost"}, or unused: kv init ${path} --update --proxy HOST --proxy-port PORT`,
+    "# After a theft, add --start secret --retire-now to this first call:",
+    `kv rotate ${path}`,
+    ...(loss?.users ?? []).map(({ name }) => `# Once nothing uses its token: kv user rm ${name}`),
   ];
   const summary = `Rebuilt ${directory.path} for ${ids}, with new tokens and a new CA.`;
   if (output.forPrograms)

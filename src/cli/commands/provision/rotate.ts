@@ -3,7 +3,9 @@ import { EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { ClusterDirectory } from "../../provision/cluster-directory.ts";
 import { stepsText } from "../../provision/install-steps.ts";
-import { repeatCommand, rotate, type RotateFlags } from "../../provision/rotation.ts";
+import { repeatCommand } from "../../provision/rotation-advice.ts";
+import type { RotateFlags } from "../../provision/rotation-survey.ts";
+import { rotate } from "../../provision/rotation.ts";
 import { listOf } from "../../settings/table.ts";
 import type { Shell } from "../../shell.ts";
 
@@ -31,9 +33,11 @@ export function addRotate(program: KvCommand, shell: Shell): void {
       const progress = await rotate(flags, context);
       const { state, summary, next } = progress;
       const done = state === "done";
-      const again = state === "waiting" ? [] : [repeatCommand(flags, context)];
+      // A call with --start cannot be repeated as it is.
+      const isRepeated = state === "steps" || (!done && flags.start !== undefined);
+      const steps = isRepeated ? [...next, repeatCommand(flags, context)] : next;
       if (output.forPrograms) await output.json(progress);
-      else await output.data(done ? `${summary}\n` : stepsText(summary, [...next, ...again]));
+      else await output.data(steps.length === 0 ? `${summary}\n` : stepsText(summary, steps));
       return done ? EXIT.ok : EXIT.checkFailed;
     });
 }

@@ -180,6 +180,13 @@ describe.skipIf(!needs("openssl"))("kv install", () => {
     await expectRefusal(/secrets are not those/);
   });
 
+  test("keeps nginx's address for `kv init --recover`, without a restart", async () => {
+    await machine.install();
+    machine.write("bundle/proxy.json", '{"hosts":[],"port":443}');
+    expect(await machine.install()).toContain("no restart");
+    expect(machine.read("etc/quorate/proxy.json")).toContain("443");
+  });
+
   test("ends a rotation with an overwritten former secret", async () => {
     setSecrets("second", "first");
     await machine.install();

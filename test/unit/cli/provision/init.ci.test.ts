@@ -1,9 +1,10 @@
 // `kv init` and `kv cert` without a running node. Later calls query the nodes, so those tests reserve loopback ports.
-import { X509Certificate } from "node:crypto";
+import { createPrivateKey, X509Certificate } from "node:crypto";
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { BUNDLE_FILES, bundleOptions, readBundle } from "../../../../src/cli/provision/bundle.ts";
+import { renewCa } from "../../../../src/cli/provision/x509.ts";
 import { parseServeOptions } from "../../../../src/cli/serve-options.ts";
 import { openSecret } from "../../../../src/node/io/files/open-secret.ts";
 import { freePorts } from "../../../support/processes/free-ports.ts";
@@ -242,15 +243,41 @@ describe("a later call", () => {
         expect(certificate("n1/node.pem").checkIssued(ca)).toBe(true);
     });
 
+    test("that names its own serial number still verifies old and new certificates after its renewal", async () => {
+      useCa(100, "authorityKeyIdentifier=keyid:always,issuer:always");
+      write("old-ca.pem", read("ca.pem"));
+      expect(await run("cert renew DIR")).toContain("The CA was renewed");
+      for (const ca of ["old-ca.pem", "ca.pem", "n1/ca.pem"])
+        runProgram("openssl", "verify", "-CAfile", join(prod, ca), join(prod, "n1/node.pem"));
+      expect(Date.parse(certificate("ca.pem").validTo)).toBeGreaterThan(Date.now() + 999 * DAY_MS);
+    });
+
+    test("that an earlier release has renewed with a wrong serial number is repaired", async () => {
+      useCa(3_650, "authorityKeyIdentifier=keyid:always,issuer:always");
+      const ca = { pem: read("ca.pem"), key: createPrivateKey(read("ca.key")) };
+      write("ca.pem", await renewCa(ca, { lifetimeMs: 3_650 * DAY_MS, serial: "new" }));
+      expect(await run("cert renew DIR")).toContain("The CA was renewed");
+      runProgram("openssl", "verify", "-CAfile", `${prod}/n1/ca.pem`, `${prod}/n1/node.pem`);
+    });
+
+    test("that verifies no node's certificate stays out of the bundles", async () => {
+      const before = read("n1/ca.pem");
+      useCa(3_650);
+      expect(await run("init DIR --update", 2)).toMatch(/was not copied[^]+kv cert renew/);
+      expect(read("n1/ca.pem")).toBe(before);
+      await run("cert renew DIR");
+      await run("init DIR --update");
+    });
+
     test.for([
       "basicConstraints=critical,CA:FALSE",
       "nameConstraints=critical,permitted;DNS:example.com",
       "extendedKeyUsage=serverAuth",
     ])("that has %s writes no certificate that peers would reject", async (extension) => {
-      const before = read("n1/node.pem");
       useCa(100, extension);
+      const before = contents();
       expect(await run("cert renew DIR", 2)).toMatch(/was not written[^]+kv rotate/);
-      expect(read("n1/node.pem")).toBe(before);
+      expect(contents()).toEqual(before);
     });
   });
 

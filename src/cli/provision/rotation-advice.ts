@@ -1,0 +1,181 @@
+// Puts a task of a rotation into words and commands.
+import process from "node:process";
+import { assert } from "../../core/assert.ts";
+import { listed } from "../../health/names.ts";
+import { shellWord, typedPath } from "../output/quoting.ts";
+import { explicitFlags } from "../settings/apply.ts";
+import { SETTINGS } from "../settings/table.ts";
+import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
+import type { Context } from "./context.ts";
+import { FORCE_INSTALL, restartStep, updateStep } from "./install-steps.ts";
+import type { InventoryNode } from "./inventory.ts";
+import type { RotationState, Task } from "./rotation-plan.ts";
+import {
+  outdatedOwnCertificate,
+  restartCheck,
+  verifiesClients,
+  type RotateFlags,
+  type Survey,
+} from "./rotation-survey.ts";
+
+export interface Progress {
+  /** `waiting`: there is no command to run yet. */
+  readonly state: "done" | "steps" | "waiting";
+  readonly summary: string;
+  /** Command lines, and comments for what is done by hand. */
+  readonly next: readonly string[];
+}
+
+interface Situation extends Context {
+  readonly survey: Survey;
+  readonly state: RotationState;
+  /** The `kv` command line that selects the cluster. */
+  readonly kv: string;
+}
+
+/** Stolen tokens come before any task, because a thief can use them from wherever clients connect. */
+export async function progressOf(task: Task, situation: Situation): Promise<Progress> {
+  const progress = await taskProgress(task, situation);
+  const { users = [], isTheft = false } = situation.state.directory.loss ?? {};
+  const isDone = progress.state === "done";
+  if (users.length === 0 || !(isTheft || isDone)) return progress;
+  const names = users.map(({ name }) => name);
+  const removals = names.map((name) => {
+    const line = [situation.kv, "user rm", ...[name, ...accessWords(situation)].map(shellWord)];
+    return `${isTheft ? "" : "# Once nothing uses its token: "}${line.join(" ")}`;
+  });
+  const tokens = `The lost directory's tokens still work for ${listed(names)}.`;
+  const summary = `${progress.summary}${isDone ? "." : ""} ${tokens}`;
+  return { ...progress, summary, next: [...removals, ...progress.next] };
+}
+
+/** The next call, with the flags that every call needs. */
+export function repeatCommand({ without = [], retireNow }: RotateFlags, context: Context): string {
+  const words = [context.directory.path, ...accessWords(context)];
+  if (without.length > 0) words.push("--without", without.join());
+  if (retireNow === true) words.push("--retire-now");
+  return `kv rotate ${words.map((word) => shellWord(word)).join(" ")}`;
+}
+
+export function nginxFiles(directory: ClusterDirectory): string {
+  return listed([FILES.nginxCert, FILES.nginxKey].map((file) => directory.pathOf(file)));
+}
+
+async function taskProgress(task: Task, situation: Situation): Promise<Progress> {
+  const { survey, state, directory } = situation;
+  switch (task.kind) {
+    case "await-nodes":
+      return awaitNodes(survey);
+    case "install":
+      return install(task, situation);
+    case "restart": {
+      const node = nodeOf(survey, task.id);
+      const summary = `It is safe to restart ${node.id}.`;
+      return { state: "steps", summary, next: [restartStep(node)] };
+    }
+    case "await-restart":
+      return awaitRestart(task, situation);
+    case "await-clients":
+      return awaitClients(situation);
+    case "await-proxies":
+      return waiting(`nginx at ${listed(state.outdatedProxies)} serves another certificate.`, [
+        `# Deploy and reload ${nginxFiles(directory)}, then repeat this command.`,
+      ]);
+    case "await-tokens": {
+      const now = repeatCommand({ ...survey.flags, retireNow: true }, situation);
+      return waiting(
+        "Clients may still hold causal contexts, session tokens and cursors that the old secret has signed.",
+        [
+          `# Repeat this command in ${task.hours} h. To reject them at once, as after a leak: ${now}`,
+        ],
+      );
+    }
+    case "done": {
+      const { without = [] } = survey.flags;
+      const nodes = without.length === 0 ? "every node" : `every node but ${listed(without)}`;
+      const summary = `done: ${nodes} uses only the secret and the CAs in ${directory.path}`;
+      return { state: "done", summary, next: [] };
+    }
+  }
+}
+
+function awaitNodes({ unknown, unreported, flags: { without = [] } }: Survey): Progress {
+  const summary = `Waiting: ${[...unknown].map((entry) => entry.join(" ")).join("; ")}.`;
+  if (unreported.length > 0)
+    return waiting(summary, [
+      `# Upgrade ${listed(unreported)}, or use an operator's token. Then repeat this command.`,
+    ]);
+  return waiting(summary, [
+    `# Repeat this command. Only if that will not change, add --without ${[...without, ...unknown.keys()].join()}.`,
+    `# A node that was left out of earlier steps needs its bundle, installed with ${FORCE_INSTALL}, and a restart.`,
+  ]);
+}
+
+function install(
+  { ids, forced }: Extract<Task, { kind: "install" }>,
+  { survey, directory }: Situation,
+): Progress {
+  const steps = ids.map((id) =>
+    updateStep(directory, nodeOf(survey, id), ...(forced.includes(id) ? [FORCE_INSTALL] : [])),
+  );
+  const unusable = [...survey.running.values()].flatMap(({ node, report }) =>
+    (report.status?.credentials?.unusable ?? []).map(({ reason }) => `# ${node.id}: ${reason}`),
+  );
+  const missed = forced.map((id) => `${nodeOf(survey, id).id} has missed a step. `).join("");
+  const summary = `${missed}Install the bundles, and restart no node yet.`;
+  return { state: "steps", summary, next: [...new Set(steps), ...unusable] };
+}
+
+function awaitRestart(
+  { id, replace }: Extract<Task, { kind: "await-restart" }>,
+  situation: Situation,
+): Progress {
+  const { survey, directory } = situation;
+  const { verdict, causes, effects } = restartCheck(survey, id);
+  const summary = `Waiting to restart ${nodeOf(survey, id).id}: ${[...causes, ...effects].join("; ")}.`;
+  if (verdict === "downtime")
+    return waiting(summary, ["# If these requests may fail, add --accept-downtime."]);
+  if (replace.length === 0) return waiting(summary, ["# Repeat this command."]);
+  const words = [directory.path, ...accessWords(situation), "--replace"].map(shellWord);
+  const without = (survey.flags.without ?? []).filter((it) => !replace.includes(it));
+  return waiting(summary, [
+    `# Repeat this command. If the quorums need ${listed(replace)}, first follow docs/operate/recovery.md#replace-a-dead-node:`,
+    `#   kv init ${[...words, ...replace.map((it) => `${it}=HOST`)].join(" ")}`,
+    `# Then continue with: ${repeatCommand({ ...survey.flags, without }, situation)}`,
+  ]);
+}
+
+async function awaitClients(situation: Situation): Promise<Progress> {
+  const { survey, directory } = situation;
+  const trust = `# Give ${directory.pathOf(FILES.ca)}, which has both CAs, to every client, nginx, Prometheus and mirror site.`;
+  const sign = `# Give every client, also kv and nginx, a certificate signed with ${directory.pathOf(FILES.nextCa)} and ${directory.pathOf(FILES.nextCaKey)}.`;
+  const confirm = `# Once they have loaded it: ${repeatCommand(survey.flags, situation)} --clients-ready`;
+  if (survey.flags.clientsReady !== true)
+    return waiting("The nodes trust the new CA, but your clients must trust it too.", [
+      trust,
+      ...(verifiesClients(survey) ? [sign] : []),
+      confirm,
+    ]);
+  const own = await outdatedOwnCertificate(survey, situation);
+  return waiting(`Your own certificate ${own} is from the old CA, so the nodes would reject it.`, [
+    sign,
+    confirm,
+  ]);
+}
+
+function accessWords({ command }: Context): readonly string[] {
+  return (["cert", "key", "tokenFile"] as const).flatMap((name) => {
+    const file = explicitFlags(command).get(name);
+    return file === undefined ? [] : [SETTINGS[name].flag, typedPath(String(file), process.cwd())];
+  });
+}
+
+function nodeOf({ running }: Survey, id: string): InventoryNode {
+  const node = running.get(id)?.node;
+  assert(node !== undefined, "a task names only running nodes");
+  return node;
+}
+
+function waiting(summary: string, next: readonly string[]): Progress {
+  return { state: "waiting", summary, next };
+}
