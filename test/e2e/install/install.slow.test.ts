@@ -119,6 +119,17 @@ describe("the package that npm pack builds", () => {
       expect(await project.run(process.execPath, file)).toBe("true absent\n");
   });
 
+  test("a copy of the example partition tests passes", async () => {
+    const suite = "node_modules/quorate/examples/partition-tests/partitions.test.mjs";
+    await project.write("partitions.test.mjs", readFileSync(join(project.folder, suite), "utf8"));
+    const report = await project.run(
+      process.execPath,
+      "--test-reporter=tap",
+      "partitions.test.mjs",
+    );
+    expect(report).toMatch(/^# pass [1-9]\d+\n# fail 0$/m);
+  });
+
   test("importing quorate does not load the test cluster", async () => {
     const loaded = `require("quorate"); console.log(Object.keys(require.cache).join())`;
     expect(await project.run(process.execPath, "-e", loaded)).not.toContain("dist/testing");
