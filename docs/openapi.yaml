@@ -1,5 +1,5 @@
 # Maintained by hand. test/unit/io/http/openapi.ci.test.ts checks the routes, parameters and headers against the server,
-# and provokes every listed status with a real request.
+# and provokes every listed status with a real request. test/e2e/openapi lints it, and runs a client generated from it.
 openapi: 3.1.0
 info:
   title: Quorate
@@ -37,8 +37,9 @@ servers:
 # Credentials are required only with users or --tls-clients verified.
 security:
   - {}
-  - token: []
+  # Before the token: a client that has one credential for all schemes, as hey-api's does, sends it with the last.
   - password: []
+  - token: []
   - certificate: []
 tags:
   - { name: keys, description: Read and write keys. }
@@ -221,7 +222,10 @@ paths:
           The value: any bytes, up to the bucket's `valueBytesMax`. `Content-Type` and `Content-Encoding` (printable
           ASCII, at most 255 characters) are stored with the value and returned by reads.
         content:
-          "*/*": {}
+          application/octet-stream:
+            schema: { type: string, format: binary }
+          "*/*":
+            schema: { type: string, format: binary }
       responses:
         "204": { $ref: "#/components/responses/Written" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -442,7 +446,10 @@ paths:
           The value: any bytes, up to the bucket's `valueBytesMax`. `Content-Type` and `Content-Encoding` (printable
           ASCII, at most 255 characters) are stored with the value and returned by reads.
         content:
-          "*/*": {}
+          application/octet-stream:
+            schema: { type: string, format: binary }
+          "*/*":
+            schema: { type: string, format: binary }
       responses:
         "204": { $ref: "#/components/responses/Written" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -836,7 +843,7 @@ paths:
         description: |
           Optional. An omitted property gets its default in a new bucket, and is unchanged in an existing one.
         content:
-          "*/*":
+          application/json:
             schema: { $ref: "#/components/schemas/BucketProperties" }
       responses:
         "200": { $ref: "#/components/responses/Bucket" }
@@ -919,7 +926,7 @@ paths:
       requestBody:
         required: true
         content:
-          "*/*":
+          application/json:
             schema: { $ref: "#/components/schemas/NewMember" }
       responses:
         "200": { $ref: "#/components/responses/Members" }
@@ -1001,7 +1008,7 @@ paths:
       requestBody:
         required: true
         content:
-          "*/*":
+          application/json:
             schema: { $ref: "#/components/schemas/NewPlan" }
       responses:
         "200": { $ref: "#/components/responses/Plan" }
@@ -1082,7 +1089,7 @@ paths:
       requestBody:
         required: true
         content:
-          "*/*":
+          application/json:
             schema: { $ref: "#/components/schemas/TransferLimit" }
       responses:
         "200": { $ref: "#/components/responses/TransferLimit" }
@@ -1143,7 +1150,7 @@ paths:
       requestBody:
         required: true
         content:
-          "*/*":
+          application/json:
             schema: { $ref: "#/components/schemas/StoredUsers" }
       responses:
         "200": { $ref: "#/components/responses/UserList" }
@@ -1233,7 +1240,7 @@ paths:
       requestBody:
         required: true
         content:
-          "*/*":
+          application/json:
             schema: { $ref: "#/components/schemas/DevAction" }
       responses:
         "204": { $ref: "#/components/responses/DevDone" }
@@ -1248,6 +1255,7 @@ paths:
         "429": { $ref: "#/components/responses/Problem429" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/errors/{code}:
     parameters:
       - $ref: "#/components/parameters/Code"
@@ -1292,6 +1300,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
     head:
       operationId: headCluster
       tags: [operators]
@@ -1305,6 +1314,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/debug/cpu-profile:
     parameters:
       - $ref: "#/components/parameters/RequestId"
@@ -1328,6 +1338,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/debug/heap-profile:
     parameters:
       - $ref: "#/components/parameters/RequestId"
@@ -1351,6 +1362,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/debug/activity:
     parameters:
       - $ref: "#/components/parameters/RequestId"
@@ -1374,6 +1386,7 @@ paths:
         "429": { $ref: "#/components/responses/Problem429" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/debug/state:
     parameters:
       - $ref: "#/components/parameters/RequestId"
@@ -1393,6 +1406,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/nodes:
     parameters:
       - $ref: "#/components/parameters/RequestId"
@@ -1413,6 +1427,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
     head:
       operationId: headNodes
       tags: [operators]
@@ -1426,6 +1441,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/routing/{bucket}:
     parameters:
       - $ref: "#/components/parameters/Bucket"
@@ -1446,6 +1462,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/usage:
     parameters:
       - $ref: "#/components/parameters/RequestId"
@@ -1467,6 +1484,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
     head:
       operationId: headUsage
       tags: [operators]
@@ -1480,6 +1498,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/repair:
     parameters:
       - $ref: "#/components/parameters/RequestId"
@@ -1499,6 +1518,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
     head:
       operationId: headRepair
       tags: [operators]
@@ -1512,6 +1532,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
     post:
       operationId: startRepair
       tags: [operators]
@@ -1530,6 +1551,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/compaction:
     parameters:
       - $ref: "#/components/parameters/RequestId"
@@ -1549,6 +1571,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
     head:
       operationId: headCompaction
       tags: [operators]
@@ -1562,6 +1585,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
     post:
       operationId: startCompaction
       tags: [operators]
@@ -1579,6 +1603,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/pause:
     parameters:
       - $ref: "#/components/parameters/RequestId"
@@ -1817,7 +1842,7 @@ paths:
       requestBody:
         required: true
         content:
-          "*/*":
+          application/json:
             schema: { $ref: "#/components/schemas/SiteAction" }
       responses:
         "200": { $ref: "#/components/responses/SiteResult" }
@@ -1879,7 +1904,7 @@ paths:
       requestBody:
         required: true
         content:
-          "*/*":
+          application/json:
             schema: { $ref: "#/components/schemas/MirrorAction" }
       responses:
         "200": { $ref: "#/components/responses/Mirror" }
@@ -1981,7 +2006,7 @@ paths:
                       required: [keyBase64, writtenAtMs, writeId, deleted]
                       properties:
                         keyBase64: { type: string }
-                        writtenAtMs: { type: integer }
+                        writtenAtMs: { type: integer, format: int64 }
                         writeId: { type: string }
                         deleted: { type: boolean }
                         writes:
@@ -2125,6 +2150,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
     head:
       operationId: headMetrics
       tags: [operators]
@@ -2138,6 +2164,7 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
 components:
   securitySchemes:
     token: { type: http, scheme: bearer, description: "A user's token, created by `kv user add`." }
@@ -2227,13 +2254,13 @@ components:
         Declares the member permanently dead: the cluster neither waits for it nor copies from it. Rejected with
         `data-at-stake` if acknowledged writes may exist on no other member.
       schema: { type: boolean }
-      example: "true"
+      example: true
     AcceptDataLoss:
       name: acceptDataLoss
       in: query
       description: With `dead=true`, proceed even if acknowledged writes may be lost.
       schema: { type: boolean }
-      example: "true"
+      example: true
     Durability:
       name: durability
       in: query
@@ -2318,7 +2345,7 @@ components:
       name: expiresBy
       in: query
       description: With `ttl`, the value expires by this time, in Unix milliseconds. Needs 0.10.0, finalised.
-      schema: { type: integer, format: int64, minimum: 0 }
+      schema: { type: integer, format: int64, minimum: 100000000000 }
       example: 4102444800000
     RestoreStart:
       name: restoreStart
@@ -2391,7 +2418,7 @@ components:
       name: since
       in: query
       description: A time in Unix milliseconds.
-      schema: { type: integer, minimum: 0 }
+      schema: { type: integer, format: int64, minimum: 0 }
       example: 0
     MirrorTimeout:
       name: timeout
@@ -2597,13 +2624,6 @@ components:
         description: A strong ETag.,
         schema: { type: string, pattern: '^"[^"]+"$' },
       }
-    Last-Modified:
-      required: true
-      schema:
-        {
-          type: string,
-          pattern: "^[A-Z][a-z]{2}, \\d\\d [A-Z][a-z]{2} \\d{4} \\d\\d:\\d\\d:\\d\\d GMT$",
-        }
     Content-Encoding: { description: As stored., schema: { type: string } }
     Vary: { required: true, schema: { const: Accept } }
     Cache-Control: { required: true, schema: { const: no-store } }
@@ -2629,7 +2649,10 @@ components:
         Vary: { schema: { const: Accept } }
         Cache-Control: { required: true, schema: { enum: [no-cache, no-store] } }
       content:
-        "*/*": {}
+        application/octet-stream:
+          schema: { type: string, format: binary }
+        "*/*":
+          schema: { type: string, format: binary }
         application/json:
           schema:
             anyOf:
@@ -2879,6 +2902,8 @@ components:
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+        Content-Encoding:
+          { description: If `Accept-Encoding` allows it., schema: { enum: [br, gzip] } }
       content:
         application/json:
           schema: { $ref: "#/components/schemas/Nodes" }
@@ -3080,7 +3105,7 @@ components:
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }
       content:
-        "*/*": { schema: { type: string } }
+        text/plain: { schema: { type: string } }
     Problem400:
       description: The request is malformed or invalid for every bucket; nothing was applied
       headers:
@@ -3336,6 +3361,7 @@ components:
         quotaBytes:
           description: Approximate limit on the bytes of all keys and values. Null removes it; responses omit it if unset.
           type: [integer, "null"]
+          format: int64
           minimum: 1
         blindWrites: { enum: [overwrite, sibling, refuse] }
         siblingsMax: { type: integer, minimum: 1 }
@@ -3373,8 +3399,8 @@ components:
             documentVersion: { $ref: "#/components/schemas/DocumentVersion" }
             transition: { $ref: "#/components/schemas/Transition" }
       unevaluatedProperties: false
-    Ttl: { type: number, minimum: 0.001, maximum: 316224000 }
-    Counter: { type: integer, minimum: -9007199254740991, maximum: 9007199254740991 }
+    Ttl: { type: number, format: double, minimum: 0.001, maximum: 316224000 }
+    Counter: { type: integer, format: int64, minimum: -9007199254740991, maximum: 9007199254740991 }
     Batch:
       type: object
       required: [operations]
@@ -3435,7 +3461,8 @@ components:
             properties:
               status: { type: integer }
               removed: { description: As the header `KV-Removed`., type: boolean }
-              fencingToken: { description: As the header `KV-Fencing-Token`., type: integer }
+              fencingToken:
+                { description: As the header `KV-Fencing-Token`., type: integer, format: int64 }
               quorum:
                 type: object
                 required: [needed, acked, epoch]
@@ -3488,7 +3515,8 @@ components:
             description: The ETag of every written key. Absent if there are only checks.,
             type: string,
           }
-        fencingToken: { description: As the header `KV-Fencing-Token`., type: integer }
+        fencingToken:
+          { description: As the header `KV-Fencing-Token`., type: integer, format: int64 }
     AtomicRead:
       type: object
       required: [keys]
@@ -3723,6 +3751,7 @@ components:
         bytesPerSecond:
           description: The limit per member; null if each member uses its `--resync-bytes-per-second`.
           type: [integer, "null"]
+          format: int64
           minimum: 1024
           maximum: 68719476736
     CopyProgress:
@@ -3731,17 +3760,20 @@ components:
       required: [bytesDone, bytesTotal, bytesPerSecond, leftMs, limitBytesPerSecond, yielding]
       additionalProperties: false
       properties:
-        bytesDone: { type: integer }
+        bytesDone: { type: integer, format: int64 }
         bytesTotal:
           description: An estimate; null until a few partitions are complete.
           type: [integer, "null"]
+          format: int64
         bytesPerSecond:
           description: The average of the last 10 seconds.
           type: integer
+          format: int64
         leftMs:
           description: An estimate; null if unknown.
           type: [integer, "null"]
-        limitBytesPerSecond: { type: integer }
+          format: int64
+        limitBytesPerSecond: { type: integer, format: int64 }
         yielding:
           description: The copy is slowed down because clients are active.
           type: boolean
@@ -3872,10 +3904,17 @@ components:
       description: The type `Profiler.Profile` of the Chrome DevTools Protocol.
       type: object
       required: [nodes, startTime, endTime]
+      properties:
+        nodes: { type: array, items: { type: object } }
+        startTime: { type: number, format: double }
+        endTime: { type: number, format: double }
     HeapProfile:
       description: The type `HeapProfiler.SamplingHeapProfile` of the Chrome DevTools Protocol.
       type: object
       required: [head, samples]
+      properties:
+        head: { type: object }
+        samples: { type: array, items: { type: object } }
     ActivityCounts:
       type: object
       required: [reads, writes, failed]
@@ -3895,7 +3934,7 @@ components:
         intervalMs: { type: integer }
         boundsMs: { type: array, items: { type: number } }
         cpuMs: { description: The CPU time of all threads., type: integer }
-        residentBytes: { type: integer }
+        residentBytes: { type: integer, format: int64 }
         requests: { $ref: "#/components/schemas/ActivityCounts" }
         replicas:
           description: The requests that this node sent to each member.
@@ -3993,6 +4032,7 @@ components:
             The member's hybrid logical clock, in the unit of fencing tokens. Absent if the node is unreachable, is
             coordinator-only, or runs a release before 0.6.0.
           type: integer
+          format: int64
         process:
           description: Absent if the node is unreachable or runs a release before 0.6.0.
           type: object
@@ -4001,13 +4041,18 @@ components:
           properties:
             address: { description: Where the node listens for clients., type: string }
             uptimeSeconds: { type: integer }
-            memoryBytes: { description: "The resident set size, with the workers'.", type: integer }
+            memoryBytes:
+              {
+                description: "The resident set size, with the workers'.",
+                type: integer,
+                format: int64,
+              }
             workers:
               description: The process ids of the ready workers. Absent on a node without workers.
               type: array
               items: { type: integer }
-            diskFreeBytes: { type: [integer, "null"] }
-            diskSizeBytes: { type: [integer, "null"] }
+            diskFreeBytes: { type: [integer, "null"], format: int64 }
+            diskSizeBytes: { type: [integer, "null"], format: int64 }
     Usage:
       type: object
       required: [partial, buckets, nodes]
@@ -4032,8 +4077,8 @@ components:
                 required: [bytes, usedBytes]
                 additionalProperties: false
                 properties:
-                  bytes: { type: integer, minimum: 1 }
-                  usedBytes: { type: integer, minimum: 0 }
+                  bytes: { type: integer, format: int64, minimum: 1 }
+                  usedBytes: { type: integer, format: int64, minimum: 0 }
               sampled:
                 description: The bucket is large, and was extrapolated from a sample of its partitions.
                 type: boolean
@@ -4050,6 +4095,7 @@ components:
               ageMs:
                 description: How long ago the member counted; 0 if nothing has changed since.
                 type: [integer, "null"]
+                format: int64
               reason:
                 description: Why the member's figures are missing or incomplete.
                 type: [string, "null"]
@@ -4073,6 +4119,7 @@ components:
                 description: Present and true if the member runs a release without repairs on request.
               verifiedAgoMs:
                 type: [integer, "null"]
+                format: int64
                 description: The member has every write that its peers had this long ago.
               repair:
                 type: [object, "null"]
@@ -4083,7 +4130,7 @@ components:
                   running: { type: boolean }
                   done: { type: integer, description: Comparisons of one partition with one peer. }
                   total: { type: integer }
-                  repairedKeys: { type: integer }
+                  repairedKeys: { type: integer, format: int64 }
     Compaction:
       type: object
       required: [members]
@@ -4105,9 +4152,14 @@ components:
                 additionalProperties: false
                 properties:
                   phase: { type: string, enum: [scrubbing, collecting, compacting, done] }
-                  collectedRecords: { type: integer }
-                  bytesBefore: { type: [integer, "null"], description: The size of the database. }
-                  bytesAfter: { type: [integer, "null"] }
+                  collectedRecords: { type: integer, format: int64 }
+                  bytesBefore:
+                    {
+                      type: [integer, "null"],
+                      format: int64,
+                      description: The size of the database.,
+                    }
+                  bytesAfter: { type: [integer, "null"], format: int64 }
                   kept:
                     type: array
                     items: { $ref: "#/components/schemas/KeptRecords" }
@@ -4123,10 +4175,11 @@ components:
       properties:
         cause: { type: string, enum: [age, watermark, changes, mirror] }
         bucket: { type: [string, "null"], description: Set for `changes` and `mirror`. }
-        records: { type: integer }
-        bytes: { type: integer }
+        records: { type: integer, format: int64 }
+        bytes: { type: integer, format: int64 }
         collectableAtMs:
           type: [integer, "null"]
+          format: int64
           description: When all are old enough, in Unix milliseconds; null if time alone does not release them.
     Mirrors:
       type: object
@@ -4184,17 +4237,24 @@ components:
         completeUpToMs:
           {
             type: [number, "null"],
+            format: double,
             description: "The receiving copy has every write that was acknowledged before this Unix time, by the sender's clock.",
           }
-        receivedRecords: { type: integer, description: In this epoch. }
-        retainedBytes: { type: number, description: The most that a member keeps for the peer. }
+        receivedRecords: { type: integer, format: int64, description: In this epoch. }
+        retainedBytes:
+          { type: number, format: double, description: The most that a member keeps for the peer. }
         retainedBytesMax:
-          { type: integer, description: An `lww` or `strong` mirror detaches above this. }
+          {
+            type: integer,
+            format: int64,
+            description: An `lww` or `strong` mirror detaches above this.,
+          }
         clockOffsetMs: { type: [number, "null"], description: How far the peer's clock is ahead. }
         clockOffsetErrorMs:
           { type: number, description: The true offset is within this of `clockOffsetMs`. }
         peerPromotedAtMs:
           type: number
+          format: double
           description: On a source that was replaced, when the peer began to accept writes, by the peer's clock.
         worker: { type: [string, "null"], description: The member that runs the mirror. }
         id: { type: string, description: The random id of this site's half of the mirror. }
@@ -4304,7 +4364,7 @@ components:
             direction: { enum: [to, from] }
             peerUrls: { $ref: "#/components/schemas/PeerUrls" }
             twoWay: { type: boolean }
-            retainedBytesMax: { type: integer, minimum: 1 }
+            retainedBytesMax: { type: integer, format: int64, minimum: 1 }
             replace:
               {
                 type: boolean,
@@ -4317,7 +4377,7 @@ components:
           properties:
             action: { const: set }
             peerUrls: { $ref: "#/components/schemas/PeerUrls" }
-            retainedBytesMax: { type: integer, minimum: 1 }
+            retainedBytesMax: { type: integer, format: int64, minimum: 1 }
         - description: After `freeze`, this site is `diverged` and read-only, so that its differences can be saved.
           type: object
           required: [action]
@@ -4362,14 +4422,14 @@ components:
       required: [timestamp, writtenAtMs, writeId, deleted]
       additionalProperties: false
       properties:
-        timestamp: { type: integer, description: The HLC timestamp. }
-        writtenAtMs: { type: integer }
+        timestamp: { type: integer, format: int64, description: The HLC timestamp. }
+        writtenAtMs: { type: integer, format: int64 }
         writeId: { type: string }
         deleted: { type: boolean }
         valueBase64: { type: string }
         contentType: { type: string }
         contentEncoding: { type: string }
-        expiresAtMs: { type: number }
+        expiresAtMs: { type: number, format: double }
         lease: { type: boolean }
         seenHere:
           {
@@ -4384,12 +4444,15 @@ components:
         keys:
           description: Keys that a read would find. A key with siblings counts once.
           type: [integer, "null"]
+          format: int64
         bytes:
           description: The size of those keys and their values, uncompressed.
           type: [integer, "null"]
+          format: int64
         tombstones:
           description: Records of deleted and expired keys that have not been garbage-collected.
           type: [integer, "null"]
+          format: int64
     Traffic:
       description: The node's client traffic in the last five minutes.
       type: object
@@ -4400,6 +4463,7 @@ components:
         endedAtMs:
           description: When the newest sample ended, in milliseconds since 1970.
           type: integer
+          format: int64
         boundsMs:
           description: The upper bounds of the latency histogram buckets in each sample.
           type: array
@@ -4502,9 +4566,11 @@ components:
             writeBytes:
               description: Before the node accepts all writes again.
               type: integer
+              format: int64
             deleteBytes:
               description: Before it has room for deletes and for their compaction; 0 if it has.
               type: integer
+              format: int64
         diskRefusesCopies:
           description: The disk is too full even for repairs, a resync or an inbound transfer.
           type: boolean
@@ -4515,13 +4581,15 @@ components:
           additionalProperties: false
           properties:
             enabled: { type: boolean }
-            forgetAfterMs: { type: integer }
+            forgetAfterMs: { type: integer, format: int64 }
             watermarkAgeMs:
               description: The age of the node's GC watermark, or its uptime if it has none yet.
               type: integer
+              format: int64
             scrubbedAgeMs:
               description: The age of the newest writes that a complete scrub of this node has covered.
               type: integer
+              format: int64
         arrivingBlockers:
           description: The sources from which this node could not copy its new partitions. Absent if there are none.
           type: array
@@ -4577,7 +4645,7 @@ components:
           description: The node's users, TLS, secret and mirror credential files, if any.
           type: object
           properties:
-            checkedAgoMs: { type: integer }
+            checkedAgoMs: { type: integer, format: int64 }
             secretChanged: { type: boolean }
             unusable:
               description: Only operators get the reason.
@@ -4591,7 +4659,7 @@ components:
               properties:
                 subject: { type: string }
                 expiresAt: { type: string }
-                expiresInMs: { type: integer }
+                expiresInMs: { type: integer, format: int64 }
                 trusted: { type: boolean }
             loaded:
               description: Fingerprints of the secrets and certificates in use, for `kv rotate`. Only operators get it.
@@ -4678,6 +4746,7 @@ components:
             leftMs:
               description: The longest that the wait can still take; null until the stage is in effect.
               type: [integer, "null"]
+              format: int64
               minimum: 0
         arriving:
           description: Partitions in inbound transfer that this node has not copied yet.
@@ -4688,6 +4757,7 @@ components:
         arrivingMs:
           description: Estimated milliseconds until the inbound transfer completes; null if unknown.
           type: [integer, "null"]
+          format: int64
           minimum: 0
         upgrade: { $ref: "#/components/schemas/Upgrade" }
         members:
@@ -4734,8 +4804,9 @@ components:
               suspectMs:
                 description: How long the member has been `suspect`, in milliseconds; null if it is not.
                 type: [integer, "null"]
+                format: int64
                 minimum: 0
-              clockOffsetMs: { type: [integer, "null"] }
+              clockOffsetMs: { type: [integer, "null"], format: int64 }
         coordinators:
           description: Coordinator-only nodes that are connected to this node.
           type: array
@@ -4759,6 +4830,9 @@ components:
               - properties:
                   name: { type: string }
                   transition: { $ref: "#/components/schemas/Transition" }
+                  changesSince:
+                    description: The version of the cluster configuration that turned the change feed on.
+                    $ref: "#/components/schemas/DocumentVersion"
                   next:
                     description: N, R and W after the rebalance in progress; absent if they do not change.
                     $ref: "#/components/schemas/Sizes"
@@ -4866,7 +4940,7 @@ components:
           required: [bytes, digest, recentWrites, versions]
           additionalProperties: false
           properties:
-            bytes: { type: integer }
+            bytes: { type: integer, format: int64 }
             digest: { type: string }
             recentWrites: { type: integer }
             versions:
@@ -4893,9 +4967,9 @@ components:
       properties:
         dot: { $ref: "#/components/schemas/Dot" }
         actor: { type: string }
-        stamp: { type: integer }
+        stamp: { type: integer, format: int64 }
         time: { $ref: "#/components/schemas/Time" }
-        counter: { type: integer }
+        counter: { type: integer, format: int64 }
         writeId: { $ref: "#/components/schemas/WriteId" }
         tombstone: { type: boolean }
         valueBytes: { type: [integer, "null"] }
@@ -4979,7 +5053,11 @@ components:
           description: The ETag of the key's current version, when a condition is not met.
           type: string
         value:
-          { description: "With `counter-limit`: the counter's unchanged value.", type: integer }
+          {
+            description: "With `counter-limit`: the counter's unchanged value.",
+            type: integer,
+            format: int64,
+          }
         expiresAt:
           $ref: "#/components/schemas/Time"
           description: "With `counter-limit`: when the counter expires."

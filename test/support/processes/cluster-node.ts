@@ -82,6 +82,10 @@ export class ClusterNode {
     return pid;
   }
 
+  get peerAddress(): string | undefined {
+    return this.#options.flags.find((_, at, flags) => flags[at - 1] === "--peer-listen");
+  }
+
   get running(): boolean {
     const child = this.#child;
     return child !== undefined && child.exitCode === null && child.signalCode === null;

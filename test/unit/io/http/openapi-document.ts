@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { Ajv2020 } from "ajv/dist/2020.js";
+import { Ajv2020, type ValidateFunction } from "ajv/dist/2020.js";
 import { parse } from "yaml";
 import type { RawResponse } from "../../../support/http/raw-http.ts";
 
@@ -10,6 +10,7 @@ const TRANSPORT = new Set(
   "connection content-length content-type date keep-alive transfer-encoding".split(" "),
 );
 const BASE = "openapi";
+const INT32 = "x-needs-format-int64";
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -32,8 +33,12 @@ export class OpenApiDocument {
   readonly root = parse(readFileSync(FILE, "utf8")) as Json;
   readonly operations: readonly Operation[];
   readonly #ajv = new Ajv2020({ strict: false, allErrors: true, validateFormats: false });
+  readonly #compiled = new Map<unknown, ValidateFunction>();
 
   constructor() {
+    markInt32(this.root);
+    const validate = (_: boolean, value: number): boolean => Math.abs(value) < 2 ** 31;
+    this.#ajv.addKeyword({ keyword: INT32, type: "number", validate });
     this.#ajv.addSchema(this.root, BASE, undefined, false);
     this.operations = Object.entries(this.root["paths"] as Record<string, Json>).flatMap(
       ([path, item]) =>
@@ -70,6 +75,10 @@ export class OpenApiDocument {
     ];
   }
 
+  schemaViolations(name: string, value: unknown): string[] {
+    return this.#mismatches(this.schema(name), value, name);
+  }
+
   #headerViolations(response: Json, { headers, body }: RawResponse): string[] {
     const bodyHeaders = Object.entries(this.root["x-headers-of-bodies"] as Json).map(
       ([name, value]) => [name.toLowerCase(), value] as const,
@@ -103,20 +112,21 @@ export class OpenApiDocument {
     const content = response["content"] as Record<string, Json> | undefined;
     if (content === undefined) return unexpectedBody(actual);
     const type = actual.headers["content-type"] ?? "";
-    const media = content[type] ?? content["*/*"];
+    const media = content[type.split(";")[0] ?? ""] ?? content["*/*"];
     if (media === undefined) return [`the content type '${type}' is not described`];
     const wanted = schema === undefined ? media["schema"] : this.schema(schema);
-    if (wanted === undefined) return [];
+    if (wanted === undefined || (wanted as Json)["format"] === "binary") return [];
     const isJson = /[/+]json$/.test(type);
     return this.#mismatches(wanted, isJson ? JSON.parse(actual.body) : actual.body, "body");
   }
 
   #mismatches(schema: unknown, value: unknown, what: string): string[] {
-    const check = this.#ajv.compile(absolute(schema) as Json);
+    const check = this.#compiled.get(schema) ?? this.#ajv.compile(absolute(schema) as Json);
+    this.#compiled.set(schema, check);
     if (check(value)) return [];
     return (check.errors ?? []).map(
-      ({ instancePath, message }) =>
-        `${what}${instancePath} ${message ?? ""}: ${JSON.stringify(value)?.slice(0, 300)}`,
+      ({ instancePath, message, params }) =>
+        `${what}${instancePath} ${message ?? ""} ${JSON.stringify(params)}: ${JSON.stringify(value)?.slice(0, 300)}`,
     );
   }
 
@@ -125,6 +135,15 @@ export class OpenApiDocument {
     const steps = String(node.$ref).slice(2).split("/");
     return steps.reduce<unknown>((at, step) => (at as Json)[step], this.root);
   }
+}
+
+/** Generators for Java and C# give an integer 32 bits unless its format is int64, so a larger value is a violation. */
+function markInt32(node: unknown): void {
+  if (typeof node !== "object" || node === null) return;
+  for (const child of Object.values(node)) markInt32(child);
+  const { type, format } = node as Json;
+  if ([type].flat().includes("integer") && format !== "int64")
+    Object.assign(node, { [INT32]: true });
 }
 
 function unexpectedBody({ body }: RawResponse): string[] {
