@@ -5,9 +5,12 @@ services:
   elasticsearch:
     extends: { file: base.yml, service: hardened } # it loads native libraries from /tmp, which a tmpfs forbids
     profiles: ["logs"]
-    image: docker.elastic.co/elasticsearch/elasticsearch:8.17.0
+    # Version 9 opens a volume only after the last 8.x has.
+    image: docker.elastic.co/elasticsearch/elasticsearch:8.19.23
     read_only: false # it writes a keystore beside its configuration
     environment:
+      # From Linux 6.12 on, a JDK before 25 may miss the container's limit, and size the heap for the host (JDK-8347811).
+      ES_JAVA_OPTS: -Xms1g -Xmx1g
       discovery.type: single-node
       xpack.security.enabled: "false" # only the network `logs` reaches it
       xpack.ml.enabled: "false"
@@ -21,7 +24,7 @@ services:
       retries: 3
       start_period: 180s
     stop_grace_period: 30s
-    mem_limit: 2g # half of it becomes the heap
+    mem_limit: 2g # twice the heap
     cpu_period: 100000
     cpu_quota: 200000 # two CPUs; Docker refuses `cpus: 2` on a host that has one
     networks:
@@ -30,7 +33,7 @@ services:
   kibana:
     extends: { file: base.yml, service: hardened-with-tmp }
     profiles: ["logs"]
-    image: docker.elastic.co/kibana/kibana:8.17.0
+    image: docker.elastic.co/kibana/kibana:8.19.23
     read_only: false # it writes its id and caches below its own directory
     environment:
       ELASTICSEARCH_HOSTS: http://elasticsearch:9200
@@ -59,7 +62,7 @@ services:
       context: ../logs
       dockerfile: ../compose/Dockerfile
       args:
-        IMAGE: curlimages/curl:8.11.1
+        IMAGE: curlimages/curl:8.23.0
         TARGET: /etc/quorate-logs/
         OWNER: "65534:65534"
     pull_policy: build # each run uses the current files

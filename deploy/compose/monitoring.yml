@@ -8,7 +8,7 @@ services:
       context: ../prometheus
       dockerfile: ../compose/Dockerfile
       args:
-        IMAGE: prom/prometheus:v2.42.0
+        IMAGE: prom/prometheus:v3.13.4 # a release with long-term support
         TARGET: /etc/prometheus/
         OWNER: "65534:65534"
     user: "65534:65534" # nobody, in this image
@@ -39,7 +39,7 @@ services:
       context: ../alertmanager
       dockerfile: ../compose/Dockerfile
       args:
-        IMAGE: prom/alertmanager:v0.25.0
+        IMAGE: prom/alertmanager:v0.34.1
         TARGET: /etc/alertmanager/
         OWNER: "65534:65534"
     user: "65534:65534"
@@ -67,7 +67,7 @@ services:
       context: ../grafana
       dockerfile: ../compose/Dockerfile
       args:
-        IMAGE: grafana/grafana:11.5.2
+        IMAGE: grafana/grafana:12.4.13
         TARGET: /etc/grafana/
         OWNER: "472:0"
     user: "472:0"

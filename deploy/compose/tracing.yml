@@ -6,10 +6,10 @@ services:
   jaeger:
     extends: { file: base.yml, service: hardened-with-tmp }
     profiles: ["tracing"]
-    image: jaegertracing/all-in-one:1.62.0
+    image: jaegertracing/jaeger:2.21.0
     command:
-      - --collector.otlp.http.host-port=0.0.0.0:4318
-      - --memory.max-traces=20000 # traces are kept in memory only
+      # Changes one key of its built-in configuration, which keeps traces in memory only.
+      - --set=extensions.jaeger_storage.backends.some_storage.memory.max_traces=20000
     ports:
       - "127.0.0.1:16686:16686" # it has no authentication
     mem_limit: 1g

@@ -158,6 +158,12 @@ describe("docker-compose.yml", () => {
     }
   });
 
+  test("Elasticsearch's heap is half of its memory limit, whatever its JDK detects", () => {
+    const { environment, mem_limit: limit = "" } = SERVICES["elasticsearch"] ?? {};
+    const heap = limit.replace(/^\d+/, (size) => String(Number(size) / 2));
+    expect(environment?.["ES_JAVA_OPTS"]).toBe(`-Xms${heap} -Xmx${heap}`);
+  });
+
   test("no service sets `cpus` above 1, which Docker refuses on a host with one CPU", () => {
     const refused = Object.entries(SERVICES).filter(([, { cpus = 0 }]) => cpus > 1);
     expect(
