@@ -10,7 +10,7 @@ test(
   "installing from a git URL provides kv and the client",
   { timeout: INSTALL_TIMEOUT_MS },
   async () => {
-    await using project = await ConsumerProject.with(`git+file://${PROJECT}`);
+    await using project = await ConsumerProject.with("--allow-git=root", `git+file://${PROJECT}`);
     const version = await project.run(join(project.folder, "node_modules/.bin/kv"), "--version");
     expect(version).toMatch(/^\d+\.\d+\.\d+\n$/);
     const names = 'import("quorate").then((client) => console.log(Object.keys(client).join()))';
