@@ -102,7 +102,12 @@ async function send(
     ...(writes ? { body: undefined, batchBody: bodyOf, bytes } : { body: bodyOf(1) }),
     writeId: undefined,
     isRetry,
-    interpret: (response) => interpretBatch(response, items),
+    interpret: (response) => {
+      const interpreted = interpretBatch(response, items);
+      if (!("value" in interpreted)) return interpreted;
+      const errors = interpreted.value.flatMap((one) => ("error" in one ? [one.error] : []));
+      return { ...interpreted, outcomes: { calls: items.length, errors } };
+    },
   });
   const results = value.map((each) => (isWritten(each) ? Object.assign(each, { attempts }) : each));
   return { results, sentAt };

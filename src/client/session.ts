@@ -5,7 +5,8 @@ import { onAbort } from "./shared-signal.ts";
  * Gives read-your-writes and monotonic reads, through any node and with any R. A write supersedes the versions of its
  * key that the session has seen.
  *
- * A session runs one call at a time, and a call's timeout starts when the previous call ends. All of the session's
+ * A session runs one call at a time, and a call's timeout starts when the previous call ends. In an outage, the
+ * calls that wait fail together instead. All of the session's
  * state is in its token, so another process can continue it, for example from a user's cookie.
  */
 export class Session {

@@ -4,7 +4,8 @@ import type { ClientLimits, ClientModules } from "../options.ts";
 import { connectionError, causeText, isReset } from "../responses/connection-error.ts";
 import { refusalOf, type HttpResponse, type Refusal } from "../responses/response.ts";
 import { gatewayWaitMs, isUserRateLimit } from "../responses/retry-after.ts";
-import { attemptSignal, changesCluster, isWrite, type Call } from "./call.ts";
+import { attemptSignal, changesCluster, isWrite, type Call, type Interpreted } from "./call.ts";
+import type { Outcomes } from "./progress.ts";
 import type { AttemptEnd, CallQueue, Reservation } from "./call-queue.ts";
 import type { ClusterChoice } from "../endpoints/cluster-choice.ts";
 import type { Discovery } from "../endpoints/discovery.ts";
@@ -96,6 +97,8 @@ interface AttemptPlan<T> {
   readonly nth: number;
   /** Whether the call would go on at another endpoint if this attempt were abandoned. */
   readonly canFailOver: () => boolean;
+  /** How many calls share the request. */
+  readonly calls?: number;
   /** For a coalesced batch: the errors of its calls, which say as much about the endpoint as an error response. */
   readonly errorsIn?: (value: T) => readonly KvError[];
 }
@@ -104,13 +107,14 @@ interface AttemptPlan<T> {
 export async function attemptAt<T>(
   { endpoint, begin, end }: Reservation,
   call: Call<T>,
-  { timeoutMs, nth, canFailOver, errorsIn }: AttemptPlan<T>,
+  { timeoutMs, nth, canFailOver, calls = 1, errorsIn }: AttemptPlan<T>,
   callContext: CallContext,
 ): Promise<{ readonly value: T } | Failed> {
   const { endpoints, cluster, health, discovery, condition, limits } = callContext;
   const { signal } = call;
   const from = begin();
   let ended: AttemptEnd["end"] = "unsent";
+  let outcomes: Outcomes | undefined;
   try {
     signal?.throwIfAborted();
     const request = requestOf(call, { timeoutMs, attempt: nth });
@@ -138,6 +142,10 @@ export async function attemptAt<T>(
     signal?.throwIfAborted();
     const result = classify(call, endpoint, exchanged);
     const errors = "value" in result ? errorsIn?.(result.value) : [result.error];
+    outcomes =
+      "value" in result
+        ? (result.outcomes ?? { calls, errors: errors ?? [] })
+        : { calls: 1, errors: [result.error] };
     // The remaining requests of a partitioned node must not readmit it.
     const isFailing = errors?.some(endpoint.ejected ? isQuorumFailure : isUnavailable) === true;
     if (ended === "responded" && !isFailing) endpoints.responded(endpoint);
@@ -153,7 +161,7 @@ export async function attemptAt<T>(
     if (errors.some(isUserRateLimit) || codes.includes("overloaded")) ended = "overloaded";
     return result;
   } finally {
-    end({ from, end: ended });
+    end({ from, end: ended, outcomes });
   }
 }
 
@@ -227,7 +235,7 @@ function classify<T>(
   call: Call<T>,
   { url, pool }: Endpoint,
   exchanged: Exchanged,
-): { readonly value: T } | Failed {
+): Interpreted<T> | Failed {
   if (exchanged.kind === "responded") {
     const interpreted = call.interpret(exchanged.response);
     return "value" in interpreted ? interpreted : { ...interpreted, unsent: false };

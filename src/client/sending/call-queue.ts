@@ -6,6 +6,7 @@ import { CallGroups } from "./call-groups.ts";
 import type { Endpoint, EndpointSet } from "../endpoints/endpoints.ts";
 import { Fifo } from "./fifo.ts";
 import type { Outage } from "./outage.ts";
+import { Progress, type Outcomes } from "./progress.ts";
 import type { Router } from "../endpoints/router.ts";
 import { SignalGroups } from "../shared-signal.ts";
 import { clearTimeout, nextTick, setImmediate, setTimeout, TIMER_MS_MAX } from "../timer.ts";
@@ -44,6 +45,8 @@ export interface QueueRequest {
 export interface AttemptEnd {
   readonly from: number;
   readonly end: "responded" | "overloaded" | "silent" | "unsent";
+  /** Undefined if the call was aborted. */
+  readonly outcomes?: Outcomes | undefined;
 }
 
 /** Capacity reserved at an endpoint for one attempt. */
@@ -62,8 +65,8 @@ export interface Reservation {
   readonly end: (attempt?: AttemptEnd) => void;
 }
 
-/** The queue is full, or no endpoint has responded for the length of the call's timeout. */
-export type AdmissionFailure = "too-many" | "silence";
+/** The queue is full, or the cluster has served no call for the length of the call's timeout. */
+export type AdmissionFailure = "too-many" | "stalled";
 
 /** Capacity for one batch request. The call that receives it sends the batch, and settles its followers. */
 export interface BatchReservation {
@@ -118,13 +121,14 @@ interface Load {
 
 /**
  * The client's admission queue: calls wait here until an endpoint has capacity. Waiting does not count towards a call's
- * timeout, or all calls of a burst would time out together. They keep waiting as long as any endpoint responds.
+ * timeout, or all calls of a burst would time out together. They keep waiting as long as there is {@link Progress}.
  *
  * Calls that may be coalesced are admitted at the end of the tick, and take the waiting calls of their group along.
  */
 export class CallQueue {
   /** What the errors of refused calls are made from. Creating it for each would cost another stack trace. */
   readonly fullError: KvError;
+  readonly progress: Progress = new Progress();
   readonly #endpoints: EndpointSet;
   readonly #router: Router;
   readonly #outage: Outage;
@@ -153,9 +157,8 @@ export class CallQueue {
   });
   /** The number of requests in flight. */
   #sent = 0;
-  /** The time of the last response, or of the first request after it; undefined if no response is due. */
-  #silentSince: number | undefined;
-  #respondedAt = -Infinity;
+  /** The time of the last progress, or of the first request after it; undefined if no response is due. */
+  #stalledSince: number | undefined;
   #sweep: { readonly at: number; readonly timer: ReturnType<typeof setTimeout> } | undefined;
 
   constructor(
@@ -169,11 +172,6 @@ export class CallQueue {
     this.#router = router;
     this.#outage = outage;
     this.#now = now;
-  }
-
-  /** When an endpoint last responded to an admitted request. */
-  get respondedAt(): number {
-    return this.#respondedAt;
   }
 
   /**
@@ -309,7 +307,7 @@ export class CallQueue {
   #begin(): number {
     const now = this.#now();
     this.#sent += 1;
-    this.#silentSince ??= now;
+    this.#stalledSince ??= now;
     return now;
   }
 
@@ -321,11 +319,9 @@ export class CallQueue {
     if (attempt !== undefined) {
       const to = this.#now();
       this.#sent -= 1;
-      const { from, end } = attempt;
-      if (end === "responded" || end === "overloaded") {
-        this.#respondedAt = to;
-        this.#silentSince = this.#sent === 0 ? undefined : to;
-      }
+      const { from, end, outcomes } = attempt;
+      if (outcomes !== undefined && this.progress.observe(outcomes, to))
+        this.#stalledSince = this.#sent === 0 ? undefined : to;
       if (end !== "unsent") {
         const sample = { from, to, ok: end === "responded" };
         endpoint.requests.observe(1, sample);
@@ -390,12 +386,12 @@ export class CallQueue {
     this.#refill();
   }
 
-  /** When the call times out. Until its first request is sent, every response from an endpoint delays that. */
+  /** When the call times out. Until its first request is sent, progress delays that. */
   #endOf(
     { since, begunAt }: { since: number; begunAt?: number | undefined },
     timeoutMs: number,
   ): number {
-    return (begunAt ?? Math.max(since, this.#silentSince ?? this.#now())) + timeoutMs;
+    return (begunAt ?? Math.max(since, this.#stalledSince ?? this.#now())) + timeoutMs;
   }
 
   #scheduleSweep(at: number): void {
@@ -419,7 +415,7 @@ export class CallQueue {
         continue;
       }
       this.#leave(waiting);
-      waiting.resolve("silence");
+      waiting.resolve("stalled");
     }
     for (const cohort of this.#backlog.cohorts) {
       const end = this.#endOf(cohort, cohort.timeoutMs);

@@ -22,6 +22,9 @@ import { RetryBudget } from "./retry-budget.ts";
 import { Sites } from "./sites.ts";
 import { Router } from "../endpoints/router.ts";
 
+/** In timeouts. One call that hangs is no outage, so the next call of its session gets its own try. */
+const SESSION_STALL = 1.5;
+
 interface RunnerOptions {
   /** One, unless the client has the option `sites`. */
   readonly sites: readonly SiteAddress[];
@@ -95,11 +98,10 @@ export class CallRunner {
     return this.#sites !== undefined;
   }
 
-  /** A queue whose calls keep waiting while this client's endpoints respond. */
+  /** A queue whose calls keep waiting while the cluster serves this client's calls. */
   newKeyQueue(): KeyQueue {
     const { limits, modules } = this.#callContext;
-    const respondedAt = () => Math.max(...this.#contexts.map(({ queue }) => queue.respondedAt));
-    return new KeyQueue(limits, { now: modules.now, respondedAt });
+    return new KeyQueue(limits, { now: modules.now, servedAt: () => this.#latest("servedAt") });
   }
 
   /** The queue, if a new call should wait in its backlog. Calls that have yet to be ordered or given a site cannot. */
@@ -205,6 +207,23 @@ export class CallRunner {
     return perform(call, this.#callContext, this.#sites?.of(call));
   }
 
+  #latest(event: "servedAt" | "failedAt"): number {
+    return Math.max(...this.#contexts.map(({ queue }) => queue.progress[event]));
+  }
+
+  /** Sends a call that may have waited for its session. In an outage such calls fail together, and not one per timeout. */
+  #sendAfterWait<T>(call: Call<T>, madeAt: number): Promise<Performed<T>> {
+    const stalledSince = Math.max(madeAt, this.#latest("servedAt"));
+    const isOverdue =
+      this.#callContext.modules.now() - stalledSince >= SESSION_STALL * call.timeoutMs;
+    if (call.session === undefined || !isOverdue || this.#latest("failedAt") <= stalledSince)
+      return this.#send(call);
+    const detail = "earlier calls of the session kept failing, so nothing was sent";
+    return Promise.reject(
+      new KvError(isWrite(call) ? "write-unavailable" : "read-timeout", detail),
+    );
+  }
+
   #perform<T>(
     call: Call<T>,
     keys: KeyQueue | undefined,
@@ -223,10 +242,19 @@ export class CallRunner {
     const trace = call.postponed === undefined ? activeTraceHeaders() : call.postponed.trace;
     const traced = trace === undefined ? call : withTrace(call, trace);
     if (readBody === undefined) {
-      return this.#tracked(inOrder(call, keys, () => this.#send(traced)));
+      if (call.session === undefined)
+        return this.#tracked(inOrder(call, keys, () => this.#send(traced)));
+      const madeAt = this.#callContext.modules.now();
+      return this.#tracked(inOrder(call, keys, () => this.#sendAfterWait(traced, madeAt)));
     }
     const reading = this.bodyOf(call, readBody);
-    const send = async () => this.#send({ ...traced, body: await reading });
+    const read = reading.then((body) => ({ body, at: this.#callContext.modules.now() }));
+    // The caller gets a failure from `send`, which may run much later.
+    read.catch(() => {});
+    const send = async (): Promise<Performed<T>> => {
+      const { at, body } = await read;
+      return this.#sendAfterWait({ ...traced, body }, at);
+    };
     if (keys !== undefined) return this.#tracked(inOrder(call, keys, send));
     // The stream may itself make calls in the session, so it must not hold the session while it has no time limit.
     return this.#tracked(reading.then(() => inOrder(call, keys, send)));

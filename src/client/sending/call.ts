@@ -1,6 +1,7 @@
 import type { KvError } from "../../core/errors.ts";
 import type { HttpResponse, JsonObject, Refusal } from "../responses/response.ts";
 import type { Session } from "../session.ts";
+import type { Outcomes } from "./progress.ts";
 import type { TraceHeaders } from "./active-trace.ts";
 import type { HttpRequest } from "../endpoints/exchange.ts";
 
@@ -61,7 +62,13 @@ export interface Call<T> {
   /** Present if the first attempt may share a batch request with other calls. */
   readonly batchable?: Batchable<T> | undefined;
   /** Parses the value from a successful response, or the error from any other. */
-  readonly interpret: (response: HttpResponse) => { readonly value: T } | Refusal;
+  readonly interpret: (response: HttpResponse) => Interpreted<T> | Refusal;
+}
+
+export interface Interpreted<T> {
+  readonly value: T;
+  /** For an explicit batch, whose response is successful even if all of its operations have failed. */
+  readonly outcomes?: Outcomes;
 }
 
 /** A call as an operation of a batch. */

@@ -72,7 +72,13 @@ async function send(
   const untried = callContext.endpoints.untried(new Set());
   const limitMs = attemptMs(first, { remainingMs, attempt: 1, untried }, callContext.limits);
   const canFailOver = (): boolean => retries.canFailOver(calls);
-  const plan = { timeoutMs: Math.min(remainingMs, limitMs), nth: 1, canFailOver, errorsIn };
+  const plan = {
+    timeoutMs: Math.min(remainingMs, limitMs),
+    nth: 1,
+    canFailOver,
+    calls: calls.length,
+    errorsIn,
+  };
   try {
     const batch = batchCall(first, calls, { endpoint, router: callContext.router, signal });
     const outcome = await attemptAt(reservation, batch, plan, callContext);

@@ -14,8 +14,8 @@ export interface KeyRequest {
 
 interface KeyQueueModules {
   readonly now: () => number;
-  /** When an endpoint last responded to any request. Default: when a task of this queue last got a response. */
-  readonly respondedAt?: () => number;
+  /** When the cluster last served any call. Default: when a task of this queue last got a response. */
+  readonly servedAt?: () => number;
 }
 
 interface Entry {
@@ -181,7 +181,7 @@ export class KeyQueue {
   #checkProgress(entry: Entry): void {
     if (entry.isOver) return;
     const { key, request } = entry;
-    const anyRespondedAt = this.#modules.respondedAt?.() ?? this.#respondedAt;
+    const anyRespondedAt = this.#modules.servedAt?.() ?? this.#respondedAt;
     const progressAt = key.failure === undefined ? anyRespondedAt : key.respondedAt;
     const remainingMs = progressAt + request.timeoutMs - this.#modules.now();
     if (remainingMs > 0) this.#checkProgressIn(entry, remainingMs);

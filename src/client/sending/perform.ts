@@ -108,8 +108,8 @@ function admissionError<T>(
 ): KvError {
   if (reservation === "too-many") return new KvError("overloaded", queue.fullError.message);
   const detail =
-    reservation === "silence"
-      ? `no connection was free, and no endpoint responded for ${call.timeoutMs} ms; nothing was sent`
+    reservation === "stalled"
+      ? `no connection was free, and the cluster served no call for ${call.timeoutMs} ms; nothing was sent`
       : `the timeout of ${call.timeoutMs} ms expired before the request was sent`;
   return new KvError(isWrite(call) ? "write-unavailable" : "read-timeout", detail);
 }

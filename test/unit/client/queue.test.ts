@@ -6,8 +6,8 @@
 // `manualClock` freezes timers until the test advances them.
 import { EventEmitter, once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect, test } from "vitest";
-import { KvClient } from "../../../src/client/client.ts";
+import { describe, expect, test } from "vitest";
+import { KvClient, Session } from "../../../src/client/client.ts";
 import {
   FakeNode,
   WRITTEN,
@@ -50,6 +50,77 @@ test("queued calls do not time out while the client's queue keeps making progres
   expect((await Promise.all(calls)).length).toBe(60);
   expect(peak()).toBe(1);
 });
+
+describe("while every call fails, queued calls end within twice their timeout", () => {
+  const UNAVAILABLE = { status: 503, code: "write-unavailable", outcome: "not-applied" };
+  const session = new Session();
+
+  test.for([
+    ["puts", (client: KvClient) => client.put("k", "v")],
+    ["puts of one session", (client: KvClient) => client.put("k", "v", { session })],
+    ["batches", (client: KvClient) => client.batch([{ op: "put", key: "k", value: "v" }])],
+  ] as const)("%s", async ([, call]) => {
+    const clock = await manualClock();
+    await using node = await FakeNode.open(async ({ path }) => {
+      await clock.advance(100);
+      if (!path.endsWith("/batch")) return problem("write-unavailable");
+      return {
+        status: 207,
+        body: JSON.stringify({ results: [{ status: 503, error: UNAVAILABLE }] }),
+      };
+    });
+    const options = { endpoints: [node.url], connectionsMax: 1, timeoutMs: 1_000, attemptsMax: 1 };
+    await using client = new KvClient(options);
+    await Promise.allSettled(Array.from({ length: 60 }, () => call(client)));
+    expect(node.requests.length).toBeGreaterThan(5);
+    expect(node.requests.length).toBeLessThanOrEqual(20);
+  });
+
+  test("also if one call in ten succeeds", async () => {
+    const clock = await manualClock();
+    await using node = await FakeNode.open(async ({ method }) => {
+      await clock.advance(25);
+      return method === "GET" ? found("v") : problem("write-unavailable");
+    });
+    const options = { endpoints: [node.url], connectionsMax: 1, timeoutMs: 1_000, attemptsMax: 1 };
+    await using client = new KvClient(options);
+    await Promise.allSettled(
+      Array.from({ length: 200 }, (_, nth) =>
+        nth % 10 === 0 ? client.get("k") : client.put("k", "v"),
+      ),
+    );
+    expect(node.requests.length).toBeLessThanOrEqual(80);
+  });
+});
+
+test("one call that hangs does not fail the later calls of its session", async () => {
+  const clock = await manualClock();
+  await using node = await FakeNode.open(
+    () => "hang",
+    () => WRITTEN,
+  );
+  await using client = new KvClient({ endpoints: [node.url], timeoutMs: 1_000, attemptsMax: 1 });
+  const session = new Session();
+  const calls = Promise.allSettled([1, 2, 3].map(() => client.put("k", "v", { session })));
+  await eventually(() => expect(node.requests).toHaveLength(1));
+  await clock.advance(1_010);
+  expect((await calls).map(({ status }) => status)).toEqual(["rejected", "fulfilled", "fulfilled"]);
+});
+
+test.for(["overloaded", "condition-unmet"] as const)(
+  "a long queue keeps waiting although nine calls in ten get %s",
+  async (code) => {
+    const clock = await manualClock();
+    await using node = await FakeNode.open(async () => {
+      await clock.advance(25);
+      return node.requests.length % 10 === 0 ? WRITTEN : problem(code);
+    });
+    const options = { endpoints: [node.url], connectionsMax: 1, timeoutMs: 1_000, attemptsMax: 1 };
+    await using client = new KvClient(options);
+    await Promise.allSettled(Array.from({ length: 200 }, () => client.put("k", "v")));
+    expect(node.requests).toHaveLength(200);
+  },
+);
 
 test("the client rejects a call as overloaded if its queue is full, and an abort signal cancels queued calls", async () => {
   await using node = await FakeNode.open(() => "hang");
