@@ -1,6 +1,12 @@
 import { CLOSED_REPLY, FAILURE_EVENTS } from "./haproxy-problem.ts";
 import { haproxyServers, type Server } from "./haproxy-servers.ts";
-import { duration, usesDns, type ProxySettings, type UpstreamTls } from "./settings.ts";
+import {
+  connectTimeout,
+  duration,
+  usesDns,
+  type ProxySettings,
+  type UpstreamTls,
+} from "./settings.ts";
 
 /** The side that faces the nodes: health checks and retries. */
 export function haproxyBackends(settings: ProxySettings): string {
@@ -19,7 +25,7 @@ backend read from front
     http-request set-timeout server ${longTimeout} if { var(txn.patient) -m bool }
     option httpchk GET /readyz
     http-check expect status 200
-    default-server check inter 500ms fall 2 rise 1
+    ${healthCheck(settings)}
     ${nodeServers(servers, settings)}
 
 # ---- writes ------------------------------------------------------------------------------------------
@@ -73,6 +79,15 @@ backend stream from front
     ${lines(primaries, (server, id) => `server any${id} ${socket(server)} backup`)}
 
 ${attemptCounter(servers, settings)}`;
+}
+
+/** `inter` also limits how long a check may take to connect, and a busy node's TLS handshake can take seconds. */
+function healthCheck(settings: ProxySettings): string {
+  const intervals =
+    settings.upstreamTls === undefined
+      ? "inter 500ms"
+      : `inter ${connectTimeout(settings)} fastinter 250ms downinter 500ms`;
+  return `default-server check ${intervals} fall 2 rise 1`;
 }
 
 /** The inner hop, which marks the retry of a write. */
