@@ -42,6 +42,12 @@ export const COMMANDS: readonly BenchCommand[] = [
     options: RELEASE_OPTIONS,
   },
   {
+    name: "conditions",
+    summary: "failures, throughput and p99 under ordinary conditions, beside a released build",
+    options: ["--before COMMIT,…|none", "--only CONDITION,…", "--seconds 10"],
+    nodeFlags: ["--max-semi-space-size=32"],
+  },
+  {
     name: "large",
     summary: "gigabytes per node: YCSB, a join, catching up without hints, upgrade and rollback",
     options: [
