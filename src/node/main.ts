@@ -386,7 +386,7 @@ async function openResources(
   });
   return {
     appliedFiles,
-    backlog: new Backlog(),
+    backlog: new Backlog(channel && ((cause) => void channel.send({ kind: "backlog", cause }))),
     diagnostics,
     secret,
     telemetry,

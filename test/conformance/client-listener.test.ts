@@ -1,21 +1,21 @@
+import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { connect, createServer, type Socket } from "node:net";
 import process from "node:process";
-import { setImmediate as nextTurn } from "node:timers/promises";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { ClientListener } from "../../src/node/http/client-listener.ts";
 import { SendTimes } from "../../src/node/http/request/send-times.ts";
 import { closeServer, listen } from "../../src/node/io/listen.ts";
-import type { RawConnection } from "../../src/node/io/raw-connections.ts";
 import { systemClock } from "../../src/node/io/system-clock.ts";
 import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
 import { eventually } from "../support/eventually.ts";
+import { PROJECT } from "../support/project.ts";
+import { temporaryFolder } from "../support/temporary-folder.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 
-async function openListener(
-  connectionsMax = 1_000,
-  queue = (connection: RawConnection): void => connection.begin(),
-) {
+async function openListener(connectionsMax = 1_000) {
   const [port = 0] = await freePorts(1);
   const address = { host: "127.0.0.1", port };
   const telemetry = new RecordingTelemetry();
@@ -31,7 +31,7 @@ async function openListener(
     socket.resume();
   };
   const arrival = () => new SendTimes(systemClock).share();
-  const modules = { arrival, queue, serve, telemetry, workers: undefined };
+  const modules = { arrival, onFull: () => {}, serve, telemetry, workers: undefined };
   const listener = new ClientListener(connectionsMax, modules);
   await listener.listen(address);
   onTestFinished(() => listener.close());
@@ -58,6 +58,13 @@ async function openListener(
   return { address, awaitCopies, burst, listener, telemetry };
 }
 
+/** Fires the listener's timer of 30 s now. */
+function endKeepTime(
+  calls: readonly (readonly [action: () => void, ms?: number | undefined])[],
+): void {
+  calls.findLast(([, ms]) => ms === 30_000)?.[0]();
+}
+
 test("a listener that is in use accepts 32 connections per turn of the event loop, and loses none", async () => {
   const { burst } = await openListener();
   const greeted = new Set<number>();
@@ -69,19 +76,22 @@ test("a listener that is in use accepts 32 connections per turn of the event loo
   expect([...greeted]).toEqual([100]);
 });
 
-test("connections count as backlogged only if they fill a turn", async () => {
-  const { awaitCopies, burst, listener } = await openListener();
+test("lone connections start no child process", async () => {
+  const { burst, telemetry } = await openListener();
+  const { execPath } = process;
+  process.execPath = "/usr/bin/false";
+  onTestFinished(() => void (process.execPath = execPath));
+  for (let nth = 0; nth < 100; nth++) expect((await burst(1)).greeted).toBe(1);
+  expect(telemetry.lines).toEqual([]);
+});
+
+test("the copies are closed 30 s after the last backlog, and made again for the next", async () => {
+  using timers = vi.spyOn(globalThis, "setTimeout");
+  const { awaitCopies, burst } = await openListener();
   await awaitCopies();
-  const backloggedOf = async (count: number): Promise<number> => {
-    await nextTurn();
-    const before = listener.accepts;
-    await burst(count);
-    await nextTurn();
-    expect(listener.accepts.all - before.all).toBe(count);
-    return listener.accepts.backlogged - before.backlogged;
-  };
-  expect(await backloggedOf(20)).toBe(0);
-  await eventually(async () => expect(await backloggedOf(100)).toBe(96));
+  endKeepTime(timers.mock.calls);
+  expect((await burst(8)).perTurnMax).toBe(1);
+  await awaitCopies();
 });
 
 test("the limit of 40 connections holds for all descriptors together", async () => {
@@ -91,37 +101,6 @@ test("the limit of 40 connections holds for all descriptors together", async () 
   const before = refused();
   expect((await burst(100)).greeted).toBe(40);
   expect(refused() - before).toBe(60);
-});
-
-test("a queued connection counts towards the limit until it is reset, and can begin later", async () => {
-  const queued: RawConnection[] = [];
-  const { address } = await openListener(2, (one) => void queued.push(one));
-  /** Resolves with the greeting, or the code of the error. */
-  const open = (): Promise<unknown> =>
-    new Promise((resolve) => {
-      const client = connect(address);
-      client.once("error", (error) => resolve("code" in error && error.code));
-      client.once("close", () => resolve("closed"));
-      client.once("data", (data) => {
-        client.destroy();
-        resolve(String(data));
-      });
-    });
-  const enqueue = async () => {
-    const [end, count] = [open(), queued.length];
-    await eventually(() => expect(queued).toHaveLength(count + 1));
-    return { end, connection: queued[count] };
-  };
-  const [first, second] = [await enqueue(), await enqueue()];
-  expect(first.connection?.address()).toBe("127.0.0.1");
-  expect(await open()).toBe("closed");
-  first.connection?.reset();
-  expect(await first.end).toBe("ECONNRESET");
-  const third = await enqueue();
-  second.connection?.begin();
-  expect(await second.end).toBe("hello");
-  third.connection?.begin();
-  expect(await third.end).toBe("hello");
 });
 
 test.each(["while", "after"])("closing frees the port %s the copies are made", async (when) => {
@@ -137,12 +116,39 @@ test.each(["while", "after"])("closing frees the port %s the copies are made", a
 test.each(["/usr/bin/false", "/dev/null"])(
   "if %s is in the place of Node.js, the listener warns, keeps accepting, and tries again later",
   async (program) => {
+    using timers = vi.spyOn(globalThis, "setTimeout");
     const { awaitCopies, burst, telemetry } = await openListener();
     const { execPath } = process;
     process.execPath = program;
     const first = await burst(32).finally(() => (process.execPath = execPath));
     expect(first.greeted).toBe(32);
     await eventually(() => expect(telemetry.lines).toMatchObject([{ level: "warn" }]));
+    endKeepTime(timers.mock.calls);
     await awaitCopies();
   },
 );
+
+test("a child that hangs in its start ends when its parent is killed, and does not keep the port", async () => {
+  const folder = temporaryFolder();
+  const [hanging, pidFile] = [join(folder, "node"), join(folder, "pid")];
+  writeFileSync(hanging, `#!/bin/sh\necho $$ >"${pidFile}"; exec sleep 120`, { mode: 0o755 });
+  const [port = 0] = await freePorts(1);
+  const program = `
+    const { copySocket } = await import(${JSON.stringify(join(PROJECT, "dist/src/node/io/socket-copies.js"))});
+    const server = (await import("node:net")).createServer().listen(${port}, "127.0.0.1", () => {
+      process.execPath = ${JSON.stringify(hanging)};
+      copySocket(server, { count: 1, onCopy() {}, signal: new AbortController().signal });
+    });`;
+  const parent = spawn(process.execPath, ["--input-type=module", "-e", program], {
+    stdio: "inherit",
+  });
+  onTestFinished(() => void parent.kill("SIGKILL"));
+  await eventually(() => expect(readFileSync(pidFile, "utf8")).toMatch(/\n/));
+  parent.kill("SIGKILL");
+  await once(parent, "exit");
+  const successor = createServer();
+  await listen(successor, { host: "127.0.0.1", port });
+  await closeServer(successor);
+  const pid = Number(readFileSync(pidFile, "utf8"));
+  await eventually(() => expect(() => process.kill(pid, 0)).toThrow("ESRCH"));
+});

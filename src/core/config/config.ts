@@ -137,6 +137,7 @@ export const OPTIONS = {
   spareDelayMs: milliseconds(50, { min: 1, max: 30_000 }),
   spareDelayMinMs: milliseconds(5, { min: 1, max: 30_000 }),
   operationsMax: count(4_096, { min: 1, max: 1_000_000 }),
+  loadShedding: option({ default: "on", parse: oneOf("on", "off"), placeholder: "on|off" }),
   backgroundRepairsMax: internal(count(256, { min: 1, max: 100_000 })),
   clientConnectionsMax: count(10_000, { min: 1, max: 1_000_000 }),
   clientBytesMax: bytes(256 * MiB, { min: 1 * MiB, max: 64 * 1024 * MiB }),

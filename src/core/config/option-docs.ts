@@ -60,6 +60,8 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   spareDelayMinMs: "minimum wait before sending a hedged request, unless --spare-delay-ms is lower",
   operationsMax:
     "client operations in flight at which more are rejected with 429, plus 25% for users below their share; divided between a member and its workers",
+  loadShedding:
+    "off: start every request at once, and neither queue nor refuse any because the node is busy. --operations-max and the limits on memory still apply",
   backgroundRepairsMax:
     "maximum background read repairs in flight (buckets with readRepair=background); more are skipped and left to later reads",
   clientConnectionsMax:

@@ -78,7 +78,6 @@ export class Exchange {
   siteRefusal: (() => KvError | undefined) | undefined;
   /** The request is no longer waiting for earlier requests on its connection. */
   hasBegun = false;
-  reusesConnection = false;
   readonly clientBytes: ClientBytes;
   /** Set by `readBody`, and only for a large body. */
   bodyBudget: BodyBudget | undefined;

@@ -8,7 +8,7 @@ import { MIRROR_HEADER, mirrorRefusal } from "../../core/mirror/site-report.ts";
 import { CLUSTER_HEADER } from "../../core/node-routes.ts";
 import type { NodeView } from "../../ports/node-view.ts";
 import { certificateRejection, type Certificates } from "../io/certificates.ts";
-import { watchUtilisation } from "../io/process-metrics.ts";
+import { watchCpuDemand } from "../io/traffic/cpu-demand.ts";
 import type { AccessGate } from "./access/access-gate.ts";
 import { AuditLog } from "./access/audit-log.ts";
 import { accessRefusal } from "./response/node-report.ts";
@@ -36,7 +36,7 @@ import {
 } from "./request/request-head.ts";
 import { readBody } from "./request-body.ts";
 import { originForm } from "./request/target.ts";
-import { LoadShedder } from "./overload/load-shedder.ts";
+import { LoadShedder, type SheddingOptions } from "./overload/load-shedder.ts";
 import { ParseErrors } from "./parse-errors.ts";
 import { UserRates } from "./access/user-rates.ts";
 import { SendTimes, type SharedArrival } from "./request/send-times.ts";
@@ -64,14 +64,16 @@ const TARGET_LENGTH_MAX = 8 * 1024;
 const MEMBER_QUERY = /[?&](?:wait|explain)\b/;
 
 export interface HttpApiOptions
-  extends OriginGuardOptions, Pick<Config, "corsOrigins" | "tlsClients" | "tlsOptional"> {
+  extends
+    OriginGuardOptions,
+    SheddingOptions,
+    Pick<Config, "corsOrigins" | "tlsClients" | "tlsOptional"> {
   readonly address: Address;
   readonly clientConnectionsMax: number;
   readonly clientBytesMax: number;
   readonly clientHeadersTimeoutMs: number;
   readonly clientRequestTimeoutMs: number;
   readonly clientIdleTimeoutMs: number;
-  readonly requestTimeoutMaxMs: number;
 }
 
 interface HttpApiModules
@@ -140,16 +142,7 @@ export class HttpApi {
   private constructor(options: HttpApiOptions, modules: HttpApiModules) {
     this.#options = options;
     const { requestTimeoutMaxMs } = options;
-    const hasTls = modules.certificates !== undefined && !this.#allowPlaintext;
-    const shedding = { hasTls, requestTimeoutMaxMs };
-    this.#shedder = new LoadShedder(shedding, {
-      ...modules,
-      accepts: () => this.#listener.accepts,
-      connections: () => this.#connections.size,
-      isAfterPause: (now) => this.#sendTimes.isAfterPause(now),
-      reachableMembers: () => countReachable(modules.view),
-      utilisation: watchUtilisation(),
-    });
+    this.#shedder = new LoadShedder(options, { ...modules, cpuDemand: watchCpuDemand() });
     this.#modules = {
       ...modules,
       shedder: this.#shedder,
@@ -179,8 +172,8 @@ export class HttpApi {
       telemetry: modules.telemetry,
       workers: modules.workers,
       arrival: () => this.#sendTimes.share(),
-      queue: (connection) => this.#shedder.queueConnection(connection),
-      serve: (socket, arrival) => this.#beginConnection(socket, arrival),
+      serve: (socket, arrival) => this.#admitConnection(socket, arrival),
+      onFull: () => this.#shedder.countClosedConnection(),
     });
     this.#relayToMember = modules.member && new RelayClient(modules.member.relay, this.#sendTimes);
     this.#handshakes = modules.certificates && new Handshakes(this.#server);
@@ -224,7 +217,6 @@ export class HttpApi {
     });
     const before = this.#connections.get(request.socket);
     this.#connections.set(request.socket, exchange);
-    exchange.reusesConnection = before !== undefined;
     if (this.#draining) {
       // For a relayed request, the worker closes the client's connection. Only a streamed response must be ended here.
       if (relayed === undefined) this.#closeAfter(exchange);
@@ -503,9 +495,19 @@ export class HttpApi {
 
   // Connections.
 
-  #beginConnection(socket: Socket, arrival: SharedArrival): void {
-    this.#sendTimes.dequeued(socket, arrival);
-    this.#server.emit("connection", socket);
+  #admitConnection(socket: Socket, arrival: SharedArrival): void {
+    if (this.#draining) return void socket.destroy();
+    // An error without a listener would end the process.
+    socket.on("error", () => {});
+    const reset = (): void => void socket.resetAndDestroy();
+    const begin = (): void => {
+      if (!socket.readable) return reset();
+      this.#sendTimes.dequeued(socket, arrival);
+      if (socket.isPaused()) socket.resume();
+      this.#server.emit("connection", socket);
+    };
+    if (this.#modules.certificates === undefined || this.#allowPlaintext) return begin();
+    this.#shedder.queueHandshake({ address: socket.remoteAddress, begin, reset });
   }
 
   #trackConnection(socket: Socket): void {
@@ -561,9 +563,9 @@ export class HttpApi {
       this.#connectionsToShed -= 1;
       return true;
     }
-    // A member keeps a connection only while no worker is available, or they come faster than it can hand them over.
-    const isForWorker =
-      this.#modules.workers?.isAvailable === true && !this.#shedder.needsConnections;
+    // A member keeps a connection only while no worker is available, or reconnecting would add to a backlog.
+    const { backlog, clock, workers } = this.#modules;
+    const isForWorker = workers?.isAvailable === true && backlog?.lastsAt(clock.now()) !== true;
     return this.#isNodeDraining() || isForWorker;
   };
 
@@ -587,13 +589,8 @@ export class HttpApi {
 
   /** Serves a connection that the member has accepted. */
   adopt(socket: Socket, arrival: SharedArrival): void {
-    if (this.#draining) return void socket.destroy();
-    this.#listener.countAdopted(this.#sendTimes.inherit(arrival));
-    // An error without a listener would end the process.
-    Object.assign(socket, { allowHalfOpen: true }).on("error", () => {});
-    const reset = (): void => void socket.resetAndDestroy();
-    const begin = (): void => (socket.readable ? this.#beginConnection(socket, arrival) : reset());
-    this.#shedder.queueConnection({ address: () => socket.remoteAddress, begin, reset });
+    this.#sendTimes.inherit(arrival);
+    this.#admitConnection(socket, arrival);
   }
 
   /** Closes the next `count` connections that get a response. */
@@ -684,11 +681,6 @@ function mayAwaitConfig(
   // A member refuses to finalise at once, unless it is connected to all others.
   if (path.startsWith("/v1/upgrade/")) return role !== "member";
   return !/^\/v1\/(compaction|dev|repair)\b/.test(path);
-}
-
-function countReachable(view: NodeView): number {
-  const { members } = view.clusterConfig.layout;
-  return members.filter(({ id }) => view.member(id).state.kind !== "unreachable").length;
 }
 
 function isEnabled(route: Route, modules: RouteModules): boolean {

@@ -7,8 +7,13 @@ import { nodeProgram } from "./node-program.ts";
 const ECHO = `process.on("message", (count, handle) => {
   while (count-- > 0) process.send("copy", handle);
   process.send("done");
-})`;
-const TIMEOUT_MS = 60_000;
+}).send("ready")`;
+/**
+ * Runs the child, and kills it when standard input closes, which happens however this process ends. The child cannot
+ * watch that itself: near a limit on tasks, Node.js hangs before it runs any code.
+ */
+const WATCHDOG = `"$0" -e "$1" & exec 3>&-; read -r _; kill -9 $!; wait`;
+const TIMEOUT_MS = 20_000;
 
 /** A descriptor for `Server.listen`. */
 export interface SocketHandle {
@@ -33,33 +38,39 @@ export async function copySocket(
   server: Server,
   { count, onCopy, signal }: CopyOptions,
 ): Promise<void> {
-  const child = spawn(nodeProgram(), ["-e", ECHO], {
+  const child = spawn("/bin/sh", ["-c", WATCHDOG, nodeProgram(), ECHO], {
     // The node's flags may name an inspector's port, or modules to preload.
     env: { ...process.env, NODE_OPTIONS: "" },
-    stdio: ["ignore", "ignore", "ignore", "ipc"],
-    // A terminal's signals are not meant for it. It exits by itself when the channel closes.
+    stdio: ["pipe", "ignore", "ignore", "ipc"],
+    // A terminal's signals are not meant for it.
     detached: true,
-    killSignal: "SIGKILL",
-    timeout: TIMEOUT_MS,
-    signal,
   });
+  const end = (): void => void child.stdin?.destroy();
+  const timer = setTimeout(end, TIMEOUT_MS);
+  signal.addEventListener("abort", end);
   let missing = count;
   let cause: Error | undefined;
   child.on("message", (message, sent) => {
+    // A socket that waited in the channel of a hung child would keep the port in use.
+    if (message === "ready") {
+      if (!signal.aborted)
+        child.send(count, Reflect.get(server, "_handle") as SendHandle, () => {});
+      return;
+    }
     if (message === "done") {
       // Node.js drops a message whose handle the kernel could not deliver.
       if (missing > 0) cause = new Error("this process has no free descriptors");
-      return void child.kill("SIGKILL");
+      return end();
     }
     const handle = sent as unknown as SocketHandle;
     missing -= 1;
     if (signal.aborted) handle.close();
     else onCopy(handle);
   });
-  child.on("error", (error) => (cause = error));
-  const closed = new Promise((resolve) => child.once("close", (code, by) => resolve(by ?? code)));
-  if (child.connected) child.send(count, Reflect.get(server, "_handle") as SendHandle, () => {});
-  const end = await closed;
+  child.on("error", (error) => (cause = error)).once("disconnect", end);
+  await new Promise((resolve) => child.once("close", resolve));
+  clearTimeout(timer);
+  signal.removeEventListener("abort", end);
   if (missing > 0 && !signal.aborted)
-    throw cause ?? new Error(`the child process ended with ${String(end)}`);
+    throw cause ?? new Error("the child process has failed or hangs");
 }

@@ -10,7 +10,6 @@ const WEIGHT = 8;
 const TIMEOUT_MS_MAX = 2_000;
 const REQUESTER = {
   user: undefined,
-  reusesConnection: true,
   isAbandoned: false,
 };
 
@@ -32,10 +31,15 @@ export class LimitedProcess implements KeyOperations {
     this.#operations = operations;
     this.#clock = clock;
     this.#onRefused = onRefused;
-    const utilisation = (): number => (clock.now() < this.#busyUntil + SERVICE_MS ? 1 : 0);
-    const modules = { clock, telemetry, utilisation, connections: () => 0 };
+    const cpuDemand = (): number => (clock.now() < this.#busyUntil + SERVICE_MS ? 1 : 0);
+    const modules = { clock, telemetry, cpuDemand };
     this.#shedder = new LoadShedder(
-      { hasTls: false, requestTimeoutMaxMs: TIMEOUT_MS_MAX },
+      {
+        loadShedding: "on",
+        operationsMax: 4_096,
+        requestTimeoutMs: TIMEOUT_MS_MAX,
+        requestTimeoutMaxMs: TIMEOUT_MS_MAX,
+      },
       modules,
     );
   }

@@ -13,7 +13,7 @@ export const OVERLOAD: Readonly<Record<string, Mutant>> = {
   "everything-is-admitted": {
     breaks: "admission control starts every request at once",
     file: "src/node/http/overload/load-shedder",
-    find: "this.#wasUsed = true;",
+    find: "this.#present += 1;",
     replace: "return work.start(work.timeoutMs);",
     checkers: ["liveness"],
     workload: "overload",

@@ -4,14 +4,17 @@ export interface LimitOptions {
   /** In keys, as are all sizes here. */
   readonly min: number;
   readonly initial: number;
-  /** How much running requests may delay each other. */
-  readonly targetDelayMs: number;
+  readonly max: number;
+  /** How long a request may take while the process is saturated. */
+  readonly targetMs: number;
 }
 
 export interface FinishedRequest {
   readonly keys: number;
   readonly startedAt: Instant;
-  readonly timeoutMs: number | undefined;
+  /** The keys that were running then, including its own. */
+  readonly running: number;
+  readonly timeoutMs: number;
   /** False if it ended with an error that says nothing about how long the work takes. */
   readonly isServed: boolean;
 }
@@ -21,110 +24,122 @@ export interface Usage {
   /** The most keys that were running at once. */
   readonly peak: number;
   readonly hasQueued: boolean;
-  /** Refusals then add a delay that no lower limit removes. */
-  readonly isOverloaded: boolean;
-  /** The share of the time in which the event loop was busy. */
-  readonly utilisation: number;
+  /** The process had no CPU time to spare. */
+  readonly isSaturated: boolean;
 }
 
-/**
- * A shortage of CPU time or disk throughput delays every request, whereas a locked key or a frozen peer delays only
- * some. So the node keeps up if this share of its requests is fast.
- */
-const FAST_SHARE_MIN = 0.1;
-const DISTANCE_FACTOR_MAX = 4;
-const IDLE_UTILISATION = 0.15;
-const SATURATED_UTILISATION = 0.95;
-/** A process with time to spare tolerates more delay, which may only mean that a near replica has failed. */
-const SPARE = { utilisationMax: 0.5, extraDelayMs: 200 };
+/** Sums over the keys that have finished since the last update. */
+interface Sample {
+  finished: number;
+  late: number;
+  tookMs: number;
+  running: number;
+  /** Of the time after which each would have been late. */
+  usedShare: number;
+  hasTimeout: boolean;
+}
+
+/** A shortage delays every request, whereas a locked key or a frozen peer delays only some. */
+const LATE_SHARE = 0.9;
+/** A request that takes this share of its timeout is late in any process: a replica may be the saturated one. */
+const TIMEOUT_SHARE = 0.75;
+const DECREASE = 0.7;
+/** A change of the limit or the latency counts from this factor: half of what a decrease brings in a shortage. */
+const NOTICEABLE = (1 + DECREASE) / 2;
+/** While all running requests are blocked, the limit grows to this multiple of the initial one. */
+const BLOCKED_FACTOR = 4;
 
 /**
- * How many keys of one kind of request may run at once. As in TCP Vegas, the limit follows the latency above that of an
- * unloaded node. So it finds the bottleneck wherever that is, and distant replicas or slow fsyncs do not keep it low.
+ * How many keys of one kind of request may run at once. The limit stays low only if that makes requests faster: commits
+ * are grouped, so a slow disk or a distant replica needs more requests in flight for the same throughput.
  */
 export class AdaptiveLimit {
   readonly #options: LimitOptions;
   #keys: number;
-  /** The latency when the fewest keys were last running. */
-  #baselineMs = 0;
-  #toleratedMs: number;
+  #isSaturated = false;
+  /** A latency that is not late, because a lower limit has not shortened it. */
+  #toleratedMs = 0;
+  /** The state before the last decrease. Requests that started earlier say nothing about the current limit. */
+  #lowered = { at: -Infinity, keys: 0, latencyMs: 0 };
+  #finishedAt: Instant = -Infinity;
   #latencyMs = 0;
-  /** Requests that started earlier say nothing about the current limit. */
-  #loweredAt: Instant = -Infinity;
-  #progressAt: Instant | undefined;
   #sample = emptySample();
 
   constructor(options: LimitOptions) {
     this.#options = options;
     this.#keys = options.initial;
-    this.#toleratedMs = options.targetDelayMs;
   }
 
   get keys(): number {
     return this.#keys;
   }
 
-  get targetMs(): number {
-    return this.#baselineMs + this.#toleratedMs;
+  /** How long a request that starts now is expected to take. */
+  get latencyMs(): number {
+    return Math.max(this.#latencyMs, this.#options.targetMs);
   }
 
-  observe({ isServed, keys, startedAt, timeoutMs }: FinishedRequest, now: Instant): void {
-    if (isServed) this.#progressAt = now;
-    if (startedAt < this.#loweredAt) return;
-    const sample = this.#sample;
+  observe({ isServed, keys, running, startedAt, timeoutMs }: FinishedRequest, now: Instant): void {
     const tookMs = now - startedAt;
-    const isFast = tookMs <= Math.min(this.targetMs, (timeoutMs ?? Infinity) / 2);
-    if (!isServed) return void (sample.failedLate += isFast ? 0 : keys);
-    sample.served += keys;
-    sample.totalMs += keys * tookMs;
-    sample.fastestMs = Math.min(sample.fastestMs, tookMs);
-    if (!isFast) return;
-    sample.fast += keys;
-    sample.fastMs += keys * tookMs;
+    const lateMs = timeoutMs * TIMEOUT_SHARE;
+    if (!isServed && tookMs < lateMs) return;
+    this.#finishedAt = now;
+    this.#latencyMs = tookMs;
+    if (startedAt < this.#lowered.at) return;
+    const targetMs = this.#isSaturated ? Math.min(this.#options.targetMs, lateMs) : lateMs;
+    const usedShare = tookMs / Math.max(targetMs, this.#toleratedMs);
+    const sample = this.#sample;
+    sample.finished += keys;
+    sample.late += !isServed || usedShare > 1 ? keys : 0;
+    sample.tookMs += keys * tookMs;
+    sample.running += keys * running;
+    sample.usedShare += keys * usedShare;
+    sample.hasTimeout ||= !isServed;
   }
 
-  update({ hasQueued, isOverloaded, peak, utilisation }: Usage, now: Instant): void {
-    const { initial, min, targetDelayMs } = this.#options;
-    const hasSpareTime = utilisation < SPARE.utilisationMax;
-    const isIdle = utilisation < IDLE_UTILISATION;
-    this.#toleratedMs = targetDelayMs + (hasSpareTime || isOverloaded ? SPARE.extraDelayMs : 0);
-    const { failedLate, fast, fastMs, fastestMs, served, totalMs } = this.#sample;
+  update({ hasQueued, isSaturated, peak }: Usage, now: Instant): void {
+    const { initial, max, min } = this.#options;
+    const { finished, hasTimeout, late, running, tookMs, usedShare } = this.#sample;
     this.#sample = emptySample();
-    if (served > 0) {
-      this.#latencyMs = totalMs / served;
-      const isUnloaded = peak <= min && !isOverloaded && utilisation < SATURATED_UTILISATION;
-      if (isUnloaded || fastestMs < this.#baselineMs) this.#baselineMs = fastestMs;
-    }
-    // With time to spare, timeouts come from locks or missing replicas, and a lower limit would only delay those errors.
-    const judged = served + (hasSpareTime ? 0 : failedLate);
-    if (fast < judged * FAST_SHARE_MIN) {
-      const factor = Math.min(0.9, Math.max(0.5, this.targetMs / this.#latencyMs));
-      this.#keys = Math.max(min, Math.floor(this.#keys * factor));
-      this.#loweredAt = now;
-    } else if (!hasQueued && served === 0 && peak >= min && utilisation >= SATURATED_UTILISATION) {
-      // By the time that these requests prove to be slow, the process would have started more than can end in time.
-      this.#keys = peak + Math.ceil(min / 4); // They may only be blocked, so others get a few places.
-      this.#progressAt = undefined;
+    this.#isSaturated = isSaturated;
+    if (late > finished * LATE_SHARE) {
+      this.#onLate(
+        { at: now, keys: Math.min(this.#keys, peak), latencyMs: tookMs / finished },
+        hasTimeout,
+      );
     } else if (!hasQueued) {
-      // An unused limit is not known to be safe. Distant replicas need a higher one for the same throughput.
-      const resting =
-        initial * Math.min(DISTANCE_FACTOR_MAX, 1 + Math.floor(this.#baselineMs / targetDelayMs));
-      this.#keys = Math.max(peak < min ? resting : min, Math.min(this.#keys, resting + 2 * peak));
-      this.#progressAt = undefined;
-    } else if (fast > 0) {
-      const headroom = Math.max(0.1, (this.targetMs - fastMs / fast) / this.#toleratedMs);
-      this.#keys += Math.ceil(Math.min(fast, this.#keys) * headroom);
-    } else if (now - (this.#progressAt ??= now) >= 2 * this.#latencyMs) {
+      // An unused limit is not known to be safe.
+      this.#keys = Math.max(peak < min ? initial : min, Math.min(this.#keys, initial + 2 * peak));
+    } else if (!isSaturated && now - this.#finishedAt > this.#latencyMs) {
       // The running requests are blocked, and those behind them may not be.
-      this.#keys += isIdle ? this.#keys : Math.ceil(min / 4);
-      this.#progressAt = now;
+      this.#keys = Math.max(this.#keys, Math.min(2 * this.#keys, BLOCKED_FACTOR * initial));
+    } else if (finished > 0) {
+      // So many could have run without being late, even if the latency grows in proportion.
+      const safe = Math.ceil(running / usedShare);
+      this.#keys = Math.max(
+        this.#keys,
+        Math.min(safe, this.#keys + Math.min(this.#keys, finished)),
+      );
+    }
+    this.#keys = Math.max(min, Math.min(this.#keys, Math.max(initial, max)));
+  }
+
+  /** @param hasTimeout the real latency is then unknown */
+  #onLate(state: { at: Instant; keys: number; latencyMs: number }, hasTimeout: boolean): void {
+    const before = this.#lowered;
+    const isLower = this.#keys <= Math.max(this.#options.min, before.keys * NOTICEABLE);
+    const change = state.latencyMs / before.latencyMs;
+    if (isLower && !hasTimeout && change > NOTICEABLE && change < 1 / NOTICEABLE) {
+      this.#toleratedMs = state.latencyMs / DECREASE;
+      this.#keys = Math.max(this.#keys, before.keys);
+    } else {
+      this.#toleratedMs *= DECREASE;
+      this.#keys = Math.floor(state.keys * DECREASE);
+      this.#lowered = state;
     }
   }
 }
 
-function emptySample(): Record<
-  "served" | "fast" | "fastMs" | "failedLate" | "totalMs" | "fastestMs",
-  number
-> {
-  return { served: 0, fast: 0, fastMs: 0, failedLate: 0, totalMs: 0, fastestMs: Infinity };
+function emptySample(): Sample {
+  return { finished: 0, late: 0, tookMs: 0, running: 0, usedShare: 0, hasTimeout: false };
 }

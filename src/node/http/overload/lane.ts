@@ -1,7 +1,7 @@
 import { ByteBudget } from "../../../core/limits/byte-budget.ts";
 import { TenantShares, type Tenant } from "../../../core/limits/tenant-shares.ts";
 import type { Instant } from "../../../ports/clock.ts";
-import { AdaptiveLimit, type LimitOptions, type Usage } from "./adaptive-limit.ts";
+import { AdaptiveLimit, type LimitOptions } from "./adaptive-limit.ts";
 
 export interface Claim {
   readonly keys: number;
@@ -13,16 +13,6 @@ interface Waiter {
   readonly evict: () => void;
 }
 
-interface Interval extends Omit<Usage, "hasQueued" | "peak"> {
-  readonly elapsedMs: number;
-  readonly now: Instant;
-}
-
-/** The throughput is averaged over about this long. */
-const THROUGHPUT_MS = 500;
-/** A lane that was unused fewer updates ago has no part in an overload, and may get a burst that it can serve. */
-const USED_UPDATES_MIN = 2;
-
 /** The requests of one kind: those that run within its limit, and a queue that is fair between users. */
 export class Lane {
   readonly limit: AdaptiveLimit;
@@ -33,11 +23,8 @@ export class Lane {
   /** The keys that run or wait. */
   readonly #held = new TenantShares();
   #running = 0;
-  #keysPerMs = 0;
-  #usedUpdates = 0;
   // Since the last update:
   #peak = 0;
-  #released = 0;
   #hasQueued = false;
 
   constructor(options: LimitOptions) {
@@ -47,6 +34,10 @@ export class Lane {
 
   get queued(): number {
     return this.#waiters.size;
+  }
+
+  get running(): number {
+    return this.#running;
   }
 
   /** How long the oldest request has waited. */
@@ -63,15 +54,9 @@ export class Lane {
     return true;
   }
 
-  /**
-   * Whether this user has its share of what the lane can start within `waitMs`.
-   * @param keysMax a further limit on the running and queued keys together
-   */
-  isFullFor(user: Tenant, { keysMax, waitMs }: { keysMax: number; waitMs: number }): boolean {
-    if (this.#usedUpdates < USED_UPDATES_MIN) return false;
-    const { keys: limit } = this.limit;
-    // Requests end in groups, so a shorter queue would leave the node without work.
-    const max = Math.min(keysMax, limit + Math.max(limit / 2, this.#keysPerMs * waitMs));
+  /** Whether the queue is `allowance` times as long as the limit, and this user has its share of it. */
+  isFullFor(user: Tenant, allowance: number): boolean {
+    const max = this.limit.keys * (1 + allowance);
     const held = this.#held;
     return held.total >= max && held.heldBy(user) >= max / held.tenants;
   }
@@ -105,19 +90,12 @@ export class Lane {
   release({ keys, user }: Claim): void {
     this.#held.add(user, -keys);
     this.#running -= keys;
-    this.#released += keys;
     this.#window.leave(keys, user);
   }
 
-  update({ elapsedMs, now, ...usage }: Interval): void {
-    const weight = Math.min(1, elapsedMs / THROUGHPUT_MS);
-    const change = weight * (this.#released / elapsedMs - this.#keysPerMs);
-    // Without a queue, a low throughput only shows a low demand.
-    if (this.#hasQueued || change > 0) this.#keysPerMs += change;
-    this.#usedUpdates = this.#peak === 0 ? 0 : this.#usedUpdates + 1;
-    this.limit.update({ ...usage, hasQueued: this.#hasQueued, peak: this.#peak }, now);
+  update(isSaturated: boolean, now: Instant): void {
+    this.limit.update({ isSaturated, hasQueued: this.#hasQueued, peak: this.#peak }, now);
     this.#peak = this.#running;
-    this.#released = 0;
     this.#hasQueued = this.queued > 0;
     this.#window.resize(this.limit.keys);
   }

@@ -1,38 +1,38 @@
+import type { Config } from "../../../core/config/config.ts";
 import { KvError } from "../../../core/errors.ts";
 import { inDoubt } from "../../../core/in-doubt.ts";
 import type { Tenant } from "../../../core/limits/tenant-shares.ts";
 import type { BacklogModules, BaseModules } from "../../../ports/base-modules.ts";
 import type { Instant, Timer } from "../../../ports/clock.ts";
-import type { RawConnection } from "../../io/raw-connections.ts";
 import type { FinishedRequest, LimitOptions } from "./adaptive-limit.ts";
 import { KeyContention, type KeySlots } from "./key-contention.ts";
 import { Lane, type Claim } from "./lane.ts";
-import { NewConnections, type SheddingOptions } from "./new-connections.ts";
-import { OverloadDetector, STANDING_MS, type Accepts } from "./overload-detector.ts";
+import { NewConnections, type NewConnection } from "./new-connections.ts";
+import { OverloadDetector } from "./overload-detector.ts";
 
 /** Each kind has a lane, because their latencies differ, and a crowd of one kind must not hold up the others. */
 const LANES = {
-  read: { min: 32, initial: 256, targetDelayMs: 100 },
-  write: { min: 32, initial: 128, targetDelayMs: 100 },
-  "large-write": { min: 32, initial: 128, targetDelayMs: 500 },
-  renewal: { min: 128, initial: 256, targetDelayMs: 250 },
+  read: { min: 32, initial: 256, targetMs: 100 },
+  write: { min: 32, initial: 128, targetMs: 100 },
+  "large-write": { min: 32, initial: 128, targetMs: 500 },
+  renewal: { min: 128, initial: 256, targetMs: 250 },
   // Other conditional writes that may release or extend a lock.
-  release: { min: 32, initial: 128, targetDelayMs: 100 },
-  list: { min: 32, initial: 256, targetDelayMs: 500 },
-  "read-batch": { min: 768, initial: 2_048, targetDelayMs: 300 },
-  batch: { min: 256, initial: 512, targetDelayMs: 300 },
-  transaction: { min: 48, initial: 96, targetDelayMs: 300 },
-} as const satisfies Record<string, LimitOptions>;
+  release: { min: 32, initial: 128, targetMs: 100 },
+  list: { min: 32, initial: 256, targetMs: 500 },
+  "read-batch": { min: 768, initial: 2_048, targetMs: 300 },
+  batch: { min: 256, initial: 512, targetMs: 300 },
+  transaction: { min: 48, initial: 96, targetMs: 300 },
+} as const satisfies Record<string, Omit<LimitOptions, "max">>;
 
 export type RequestKind = keyof typeof LANES;
 
 const UPDATE_MS = 100;
 /** A connection is read again only after its response, so this also limits how many requests the next turn parses. */
 const REFUSALS_PER_TURN = 64;
-/** What a turn may spend on refusals, and again on new connections. A started request needs a dozen turns to finish. */
-const TURN_SHARE_MS = 5;
-/** A queue also stands behind a frozen peer, but the process then has time to spare. */
-const BACKLOG_UTILISATION = 0.9;
+/** The CPU demand from which the process has no time to spare. */
+const SATURATED_DEMAND = 0.9;
+/** A queue with a shorter delay is no backlog. */
+const STANDING_MS = 50;
 const NO_SLOTS: KeySlots = [];
 
 // Shared, because a stack trace costs more than the rest of a refusal.
@@ -42,7 +42,6 @@ const TIMED_OUT = refusal("timed out in the admission queue behind other request
 /** Who waits for a request. */
 export interface Requester {
   readonly user: Tenant;
-  readonly reusesConnection: boolean;
   readonly isAbandoned: boolean;
 }
 
@@ -59,14 +58,14 @@ export interface Work<T> {
   readonly onRefused: () => void;
 }
 
+export type SheddingOptions = Pick<
+  Config,
+  "loadShedding" | "operationsMax" | "requestTimeoutMs" | "requestTimeoutMaxMs"
+>;
+
 interface LoadShedderModules extends BaseModules, BacklogModules {
-  /** The share of the time since the previous call in which the event loop was busy. */
-  readonly utilisation: () => number;
-  /** How many client connections are open. */
-  readonly connections: () => number;
-  readonly accepts?: () => Accepts;
-  readonly reachableMembers?: () => number;
-  readonly isAfterPause?: (now: Instant) => boolean;
+  /** The share of the time since the previous call in which the event loop needed a core. */
+  readonly cpuDemand: () => number;
 }
 
 interface Finished extends Claim, FinishedRequest {
@@ -74,11 +73,11 @@ interface Finished extends Claim, FinishedRequest {
 }
 
 /**
- * Admission control by delay, for the client requests of one process (docs/design/020-overload.md).
+ * Admission control for the client requests of one process (docs/design/020-overload.md).
  *
  * It starts only as many requests as finish promptly, and queues the rest. So the steps of started requests, messages
  * of peers and health probes, none of which pass here, never wait behind much work. It refuses requests only once
- * `OverloadDetector` finds that the queue will not limit itself.
+ * `OverloadDetector` finds that waiting has failed.
  *
  * Invariant: a refused request never starts, so its outcome is `not-applied`.
  */
@@ -96,16 +95,15 @@ export class LoadShedder {
   readonly #refusals: ((error: KvError) => void)[] = [];
   #isTurnEnding = false;
   #timer: Timer | undefined;
-  #updatedAt: Instant = 0;
+  /** The requests that run or wait. */
+  #present = 0;
+  /** Since the last update. */
   #wasUsed = false;
 
   constructor(options: SheddingOptions, modules: LoadShedderModules) {
     this.#options = options;
     this.#modules = modules;
-    this.#connections = new NewConnections(options, this.#detector, (count) => {
-      modules.telemetry.metrics.shedRequests.with("connection").add(count);
-      this.#detector.count("refused");
-    });
+    this.#connections = new NewConnections(this.#detector, () => this.#countRefusal("connection"));
     // Creates the series, so that the first overload shows as an increase.
     for (const kind of [...Object.keys(LANES), "connection"])
       modules.telemetry.metrics.shedRequests.with(kind).add(0);
@@ -113,62 +111,61 @@ export class LoadShedder {
 
   /** @throws what `work.start` throws, or KvError `overloaded` */
   run<T>(requester: Requester, work: Work<T>): Promise<T> {
+    if (this.#options.loadShedding === "off") return work.start(work.timeoutMs);
     const { kind, slots = NO_SLOTS } = work;
     if (this.isRefusing(kind, requester, slots)) return this.#reject(work, OVERLOADED);
     const now = this.#modules.clock.now();
     const lane = this.#laneOf(kind, slots);
     const claim = { keys: Math.max(1, work.keys), user: requester.user };
-    this.#wasUsed = true;
-    if (this.#timer === undefined) this.#startUpdates(now);
-    this.#detector.arrived(requester);
+    if (this.#timer === undefined) this.#startUpdates();
+    this.#present += 1;
     this.#contention.add(slots, 1);
     return lane.enter(claim)
-      ? this.#start(work, { claim, lane, leftMs: work.timeoutMs, now })
+      ? this.#start(requester, work, { claim, lane, leftMs: work.timeoutMs, now })
       : this.#queue(requester, work, { claim, lane, since: now });
   }
 
   /** Whether {@link run} would refuse such a request. A route that asks first can skip parsing it, and {@link refuse}. */
-  isRefusing(kind: RequestKind, { reusesConnection, user }: Requester, slots: KeySlots): boolean {
-    const { isOverloaded, waitMs } = this.#detector;
-    if (!isOverloaded) return false;
-    const lane = this.#laneOf(kind, slots);
-    if (!this.#connections.areScarce) return lane.isFullFor(user, { keysMax: Infinity, waitMs });
-    // A refusal frees a connection, which costs both sides far less than opening another. A request on a new one has
-    // already waited to be read, and its caller may be gone.
-    const keysMax = reusesConnection ? this.#modules.connections() / 3 : lane.limit.keys / 2;
-    return lane.isFullFor(user, { keysMax: Math.max(LANES[kind].min, keysMax), waitMs });
+  isRefusing(kind: RequestKind, { user }: Requester, slots: KeySlots): boolean {
+    const { allowance, isOverloaded } = this.#detector;
+    return isOverloaded && this.#laneOf(kind, slots).isFullFor(user, allowance);
   }
 
   /** Counts a refusal, and calls `respond` when it is its turn. */
   refuse(kind: RequestKind, respond: (error: KvError) => void): void {
-    this.#modules.telemetry.metrics.shedRequests.with(kind).add();
-    this.#detector.count("refused");
+    this.#countRefusal(kind);
     this.#refusals.push(respond);
     this.#endTurnSoon();
   }
 
-  /** Whether a client that has to reconnect now would add to an overload. */
-  get needsConnections(): boolean {
-    return (
-      this.#detector.isOverloaded || (this.#timer !== undefined && this.#connections.areScarce)
-    );
-  }
-
-  queueConnection(connection: RawConnection): void {
+  /** Decides when the TLS handshake of a new connection begins. */
+  queueHandshake(connection: NewConnection): void {
+    if (this.#options.loadShedding === "off") return connection.begin();
     const now = this.#modules.clock.now();
     this.#connections.queue(connection, now);
-    if (this.#timer === undefined) this.#startUpdates(now);
+    if (this.#timer === undefined) this.#startUpdates();
     this.#endTurnSoon();
   }
 
+  /** The node has closed a new connection, because it has too many. */
+  countClosedConnection(): void {
+    this.#detector.count("lost");
+  }
+
   resetQueuedConnections(): void {
-    this.#connections.resetOldest(Infinity);
+    this.#connections.resetAll();
+  }
+
+  #countRefusal(kind: RequestKind | "connection"): void {
+    this.#modules.telemetry.metrics.shedRequests.with(kind).add();
+    this.#detector.count("refused");
   }
 
   #laneOf(kind: RequestKind, slots: KeySlots): Lane {
     const lanes = this.#contention.isHot(slots) ? this.#hotLanes : this.#lanes;
     let lane = lanes.get(kind);
-    if (lane === undefined) lanes.set(kind, (lane = new Lane(LANES[kind])));
+    if (lane === undefined)
+      lanes.set(kind, (lane = new Lane({ ...LANES[kind], max: this.#options.operationsMax })));
     return lane;
   }
 
@@ -184,45 +181,51 @@ export class LoadShedder {
       const evict = lane.wait(claim, since, resolve);
       if (timeoutMs === undefined) return;
       // A request that started without time to finish would end with an unknown outcome.
-      const reservedMs = Math.min(timeoutMs / 2, lane.limit.targetMs + LANES[kind].targetDelayMs);
+      const reservedMs = Math.min(timeoutMs / 2, lane.limit.latencyMs + LANES[kind].targetMs);
       const waitMs = Math.min(timeoutMs - reservedMs, this.#options.requestTimeoutMaxMs);
       timer = clock.after(waitMs, evict);
     });
     timer?.cancel();
-    const isAbandoned = hasEntered && requester.isAbandoned;
-    if (isAbandoned) this.#detector.count("abandoned");
+    const { isOverloaded } = this.#detector;
     // A caller that has only half-closed its connection looks the same, so it is served if the node can afford that.
-    if (hasEntered && !(isAbandoned && this.#detector.isOverloaded)) {
+    if (hasEntered && !(isOverloaded && requester.isAbandoned)) {
       const now = clock.now();
       const leftMs = timeoutMs === undefined ? undefined : Math.max(1, timeoutMs - (now - since));
-      return await this.#start(work, { claim, lane, leftMs, now });
+      return await this.#start(requester, work, { claim, lane, leftMs, now });
     }
     if (hasEntered) lane.release(claim);
     this.#contention.add(slots, -1);
-    this.#detector.left();
-    return await this.#reject(work, this.#detector.isOverloaded ? OVERLOADED : TIMED_OUT);
+    this.#present -= 1;
+    // In overload, an eviction is a refusal, and no further proof.
+    if (hasEntered || !isOverloaded) this.#detector.count("lost");
+    return await this.#reject(work, isOverloaded ? OVERLOADED : TIMED_OUT);
   }
 
   #start<T>(
-    { slots = NO_SLOTS, start, timeoutMs }: Work<T>,
+    requester: Requester,
+    { slots = NO_SLOTS, start }: Work<T>,
     place: { claim: Claim; lane: Lane; leftMs: number | undefined; now: Instant },
   ): Promise<T> {
     const { claim, lane, leftMs, now: startedAt } = place;
     const { keys, user } = claim;
+    const timeoutMs = leftMs ?? this.#options.requestTimeoutMs;
+    const { running } = lane;
     const finish = (isServed: boolean): void => {
-      this.#finished.push({ isServed, keys, lane, startedAt, timeoutMs, user });
+      this.#finished.push({ isServed, keys, lane, running, startedAt, timeoutMs, user });
       this.#contention.add(slots, -1);
-      this.#detector.left();
-      this.#detector.count("finished");
+      this.#present -= 1;
+      this.#wasUsed = true;
+      if (requester.isAbandoned) this.#detector.count("lost");
+      else if (isServed) this.#detector.count("served");
       this.#endTurnSoon();
     };
     try {
-      const running = start(leftMs);
-      running.then(
+      const result = start(leftMs);
+      result.then(
         () => finish(true),
         (error: unknown) => finish(isVerdict(error)),
       );
-      return running;
+      return result;
     } catch (error) {
       finish(false);
       throw error;
@@ -248,76 +251,62 @@ export class LoadShedder {
     this.#isTurnEnding = false;
     this.#finished = [];
     for (const one of finished) one.lane.limit.observe(one, now);
-    this.#repeat(REFUSALS_PER_TURN, () => {
-      const respond = this.#refusals.shift();
-      respond?.(OVERLOADED);
-      return respond !== undefined;
-    });
+    for (const respond of this.#refusals.splice(0, REFUSALS_PER_TURN)) respond(OVERLOADED);
     for (const one of finished) one.lane.release(one);
-    const beginsMax = this.#connections.endTurn(finished.length, now);
-    const isBehind = this.#refusals.length > 0;
-    const begun = this.#repeat(beginsMax, () => this.#connections.beginOne(isBehind));
-    if (begun > 0 || isBehind) this.#endTurnSoon();
+    const hasBegun = this.#connections.beginOne(finished.length, now);
+    if (hasBegun || this.#refusals.length > 0) this.#endTurnSoon();
   };
 
-  /** Calls `step` until it returns false, or has had its share of the turn. @returns how often it returned true */
-  #repeat(max: number, step: () => boolean): number {
-    const { clock } = this.#modules;
-    if (!step()) return 0;
-    const until = clock.now() + TURN_SHARE_MS;
-    let count = 1;
-    while (count < max && clock.now() < until && step()) count += 1;
-    return count;
+  #startUpdates(): void {
+    this.#modules.cpuDemand();
+    this.#scheduleUpdate();
   }
 
-  #startUpdates(now: Instant): void {
-    this.#modules.utilisation();
-    this.#scheduleUpdate(now);
-  }
-
-  #scheduleUpdate(now: Instant): void {
-    this.#updatedAt = now;
+  #scheduleUpdate(): void {
     this.#timer = this.#modules.clock.after(UPDATE_MS, () => this.#update());
   }
 
   #update(): void {
-    const { backlog, clock, telemetry } = this.#modules;
-    const { requestTimeoutMaxMs } = this.#options;
+    const { backlog, clock, cpuDemand, telemetry } = this.#modules;
     const now = clock.now();
     const lanes = [...this.#lanes.values(), ...this.#hotLanes.values()];
     const delayMs = Math.max(...[this.#connections, ...lanes].map((one) => one.delayMs(now)));
-    const isOverloaded = this.#detectOverload(delayMs, now);
-    const elapsedMs = Math.max(UPDATE_MS, now - this.#updatedAt);
-    const utilisation = this.#modules.utilisation();
-    if (isOverloaded || (delayMs >= STANDING_MS && utilisation >= BACKLOG_UTILISATION))
+    const hasWaitingFailed = this.#detectOverload(delayMs, now);
+    const { isOverloaded } = this.#detector;
+    const isSaturated = cpuDemand() >= SATURATED_DEMAND;
+    if (isOverloaded || (isSaturated && delayMs >= STANDING_MS))
       backlog?.note(isOverloaded ? "overloaded" : "saturated", now);
+    const { requestTimeoutMaxMs } = this.#options;
     for (const lane of lanes) {
-      const overdueMs = this.#detector.waitMs + 2 * lane.limit.targetMs;
-      lane.evictQueuedBefore(now - (isOverloaded ? overdueMs : requestTimeoutMaxMs));
-      lane.update({ elapsedMs, isOverloaded, now, utilisation });
+      lane.evictQueuedBefore(
+        now - (hasWaitingFailed ? 2 * lane.limit.latencyMs : requestTimeoutMaxMs),
+      );
+      lane.update(isSaturated, now);
     }
-    this.#connections.update(now, utilisation);
+    this.#connections.shedQueuedBefore(now - (hasWaitingFailed ? UPDATE_MS : requestTimeoutMaxMs));
+    this.#connections.update(isSaturated, now);
     telemetry.metrics.queuedRequests.with().set(lanes.reduce((sum, one) => sum + one.queued, 0));
-    if (isOverloaded || this.#connections.delayMs(now) > 0) this.#endTurnSoon();
+    if (this.#connections.queued > 0) this.#endTurnSoon();
     // An idle node has no timer.
-    if (this.#wasUsed || this.#detector.present > 0 || isOverloaded) this.#scheduleUpdate(now);
+    const isUsed = this.#wasUsed || this.#present + this.#connections.queued > 0;
+    this.#wasUsed = false;
+    if (isUsed || isOverloaded) this.#scheduleUpdate();
     else this.#timer = undefined;
-    this.#wasUsed = this.#detector.present > 0;
   }
 
+  /** @returns whether waiting has just failed */
   #detectOverload(delayMs: number, now: Instant): boolean {
     const { log } = this.#modules.telemetry;
     const wasOverloaded = this.#detector.isOverloaded;
-    const connections = this.#modules.connections() + this.#connections.queued;
-    const isAfterPause = this.#modules.isAfterPause?.(now) === true;
-    const accepts = this.#modules.accepts?.() ?? { all: 0, backlogged: 0 };
-    const members = this.#modules.reachableMembers?.() ?? 0;
-    this.#detector.update({ accepts, at: now, connections, delayMs, isAfterPause, members });
-    const { isOverloaded, present: requests } = this.#detector;
+    const hasFailed = this.#detector.update(delayMs, now);
+    const { isOverloaded } = this.#detector;
     if (isOverloaded && !wasOverloaded)
-      log.warn({ requests }, "the node is overloaded, and refuses some requests with 429");
+      log.warn(
+        { requests: this.#present },
+        "the node is overloaded, and refuses some requests with 429",
+      );
     if (wasOverloaded && !isOverloaded) log.info({}, "the node is no longer overloaded");
-    return isOverloaded;
+    return hasFailed;
   }
 }
 

@@ -99,15 +99,13 @@ export class SendTimes extends Worker {
   /**
    * Called in a worker process with the result of `share`. Its connections wait in the main process's listener first,
    * so a pause of that process counts as one of its own.
-   * @returns how long the connection has waited for this process, in ms
    */
-  inherit(shared: SharedArrival): number {
+  inherit(shared: SharedArrival): void {
     const { sentAfter, showsDelay, stallEndedAt } = receivedArrival(shared, this.now());
     if (stallEndedAt !== undefined)
       this.#inheritedStallEndedAt = Math.max(this.#inheritedStallEndedAt, stallEndedAt);
     this.#allReadAt = Math.min(this.#allReadAt, sentAfter);
     if (showsDelay) this.#backlogTicksLeft = TICKS_AFTER_PAUSE;
-    return machineMonotonicMs() - shared.sharedAtMs;
   }
 
   /** A client that does not pipeline sends its next request after this response. */

@@ -4,7 +4,9 @@ import type { ClusterSecret } from "../../../core/access/cluster-secret.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import { isFinal } from "../../../core/layout/finalisation.ts";
+import type { Backlog } from "../../../core/limits/backlog.ts";
 import { FEATURES } from "../../../core/releases/features.ts";
+import type { Clock } from "../../../ports/clock.ts";
 import type { AppliedFiles } from "../../io/files/watched-files.ts";
 import type { AccessGate } from "../access/access-gate.ts";
 import { reachableAddress } from "../../io/listen.ts";
@@ -13,6 +15,7 @@ import { resourcesOfProcess } from "./resources.ts";
 import { WorkerPool } from "./worker-pool.ts";
 
 interface Member {
+  readonly clock: Clock;
   readonly clusterConfig: ClusterConfig;
   readonly memberStatus: { readonly isMember: boolean };
   /** Ends the configuration lease of a worker that has exited, so that no configuration change waits for it. */
@@ -23,6 +26,7 @@ interface WorkersModules {
   /** The entry point of `kv`. */
   readonly mainFile: string;
   readonly appliedFiles: AppliedFiles;
+  readonly backlog: Backlog;
   readonly gate: Pick<AccessGate, "refusal">;
   readonly secret: ClusterSecret;
   readonly telemetry: SystemTelemetry;
@@ -47,6 +51,7 @@ export function createWorkers(config: Config, modules: WorkersModules): WorkerPo
     {
       appliedFiles,
       telemetry,
+      onBacklog: (cause) => modules.backlog.note(cause, member().clock.now()),
       fitting: () =>
         config.workers === "auto"
           ? autoWorkers(resources, { ...config, peers: member().clusterConfig.layout.members })

@@ -3,6 +3,7 @@ import type { ProfileKind } from "../../../ports/debug.ts";
 import type { HeldBytes } from "../request/client-bytes.ts";
 import type { Pauses, ProcessUsage } from "../../io/process-metrics.ts";
 import type { Config } from "../../../core/config/config.ts";
+import type { BacklogCause } from "../../../core/limits/backlog.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { HotKeyCounts } from "../../io/debug/hot-keys.ts";
 import type { RelayAddress } from "../relay.ts";
@@ -59,6 +60,8 @@ export type FromWorker =
   /** `terminated`: it has received SIGTERM, and keeps serving until the member sends `stop`. */
   | { readonly kind: "ready" | "connection-closed" | "terminated" }
   | { readonly kind: "held"; readonly held: HeldBytes }
+  /** Repeated while it lasts. */
+  | { readonly kind: "backlog"; readonly cause: BacklogCause }
   | { readonly kind: "profile"; readonly profile?: object | undefined }
   | { readonly kind: "log"; readonly line: string }
   /** `call` is that of the request. Before it exits, a worker sends its final totals without one. */

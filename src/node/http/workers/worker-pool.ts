@@ -3,6 +3,7 @@ import type { Socket } from "node:net";
 import type { Config } from "../../../core/config/config.ts";
 import { workerId } from "../../../core/config/workers.ts";
 import type { NodeId } from "../../../core/ids.ts";
+import type { BacklogCause } from "../../../core/limits/backlog.ts";
 import { VERSION } from "../../../core/releases/build.ts";
 import type { ProfileKind } from "../../../ports/debug.ts";
 import type { HeldBytes } from "../request/client-bytes.ts";
@@ -41,6 +42,8 @@ interface WorkerPoolModules {
   /** The contents of the watched files that the member uses. Workers get them from it, and every later change. */
   readonly appliedFiles: AppliedFiles;
   readonly telemetry: SystemTelemetry;
+  /** A worker has more requests than it has CPU time for. */
+  readonly onBacklog: (cause: BacklogCause) => void;
   /** How many workers may run now. Each new member needs memory in every process. */
   readonly fitting: () => number;
   /** Why no worker may run now, such as an upgrade that is not finalised; undefined if they may. */
@@ -183,15 +186,14 @@ export class WorkerPool implements Workers {
     return Math.max(1, total - workers * this.#options.config.operationsMax);
   }
 
-  /** The worker with the fewest connections gets it. Equal ones take turns. @returns false if none is available */
-  handOver(socket: Socket, arrival: SharedArrival): boolean {
+  /** The worker with the fewest connections gets it. Equal ones take turns. */
+  handOver(socket: Socket, arrival: SharedArrival): Promise<boolean> {
     const available = this.#available;
     const fewest = Math.min(...available.map(({ connections }) => connections));
     const candidates = available.filter(({ connections }) => connections === fewest);
     this.#roundRobin += 1;
     const worker = candidates[this.#roundRobin % candidates.length];
-    worker?.handOver(socket, arrival);
-    return worker !== undefined;
+    return worker?.handOver(socket, arrival) ?? Promise.resolve(false);
   }
 
   /** The responses are not used here: `WorkerProcess` adds them to the member's metrics, and resets `silentTicks`. */
@@ -331,6 +333,7 @@ export class WorkerPool implements Workers {
         telemetry,
         onReady: () => this.#onReady(worker),
         onHeld: () => this.#shareHeld(),
+        onBacklog: this.#modules.onBacklog,
       });
       slot.worker = worker;
       void worker.ended.then(onEnded);

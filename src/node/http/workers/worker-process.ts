@@ -1,6 +1,7 @@
 import { spawn, type ChildProcess } from "node:child_process";
 import type { Socket } from "node:net";
 import process from "node:process";
+import type { BacklogCause } from "../../../core/limits/backlog.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import { METRICS, type MetricName } from "../../../ports/metrics.ts";
 import type { SharedArrival } from "../request/send-times.ts";
@@ -36,6 +37,7 @@ interface WorkerProcessModules {
   readonly telemetry: SystemTelemetry;
   readonly onReady: () => void;
   readonly onHeld: () => void;
+  readonly onBacklog: (cause: BacklogCause) => void;
 }
 
 interface Call {
@@ -68,6 +70,8 @@ export class WorkerProcess {
   /** The requests that await a response, by call number, the oldest first. */
   readonly #calls = new Map<number, Call>();
   #callCount = 0;
+  /** Each sends one waiting connection, the oldest first. The one that is being sent stays in the set. */
+  readonly #handovers = new Set<() => void>();
   /** What has been added to the member's metrics so far. */
   readonly #series = new Map<string, SeriesValues>();
   #usage: ProcessUsage = NO_USAGE;
@@ -120,13 +124,38 @@ export class WorkerProcess {
     });
   }
 
-  /** Passes on a connection from which nothing has been read. `arrival` tells the worker when it arrived. */
-  handOver(socket: Socket, arrival: SharedArrival): void {
+  /**
+   * Passes on a connection from which nothing has been read. `arrival` tells the worker when it arrived.
+   *
+   * The channel carries one socket per turn of the worker's event loop, and holds back all later messages meanwhile. So
+   * connections wait here, where the member can take them back.
+   * @returns false if the connection has waited too long, and was not sent
+   */
+  handOver(socket: Socket, arrival: SharedArrival): Promise<boolean> {
     this.connections += 1;
-    // With a server, Node.js would track the socket across processes, and closing the server would wait for the worker.
-    Object.assign(socket, { server: null });
-    // The worker gets a duplicate of the descriptor, so closing the member's own leaves the connection open.
-    void this.#call({ kind: "connection", arrival }, socket).then(() => socket.destroy());
+    return new Promise((resolve) => {
+      const timer = setTimeout(() => takeBack(), RESPONSE_MS_MAX);
+      const takeBack = (): void => {
+        this.#handovers.delete(send);
+        this.connections -= 1;
+        resolve(false);
+      };
+      const send = (): void => {
+        if (!this.#child.connected) return;
+        clearTimeout(timer);
+        resolve(true);
+        // With a server, Node.js would track the socket across processes, and closing the server would wait for the worker.
+        Object.assign(socket, { server: null });
+        void this.#call({ kind: "connection", arrival }, socket).then(() => {
+          // The worker gets a duplicate of the descriptor, so closing the member's own leaves the connection open.
+          socket.destroy();
+          this.#handovers.delete(send);
+          const [next] = this.#handovers;
+          next?.();
+        });
+      };
+      if (this.#handovers.add(send).size === 1) send();
+    });
   }
 
   /** Resolves with an empty response if the worker is late or has ended. */
@@ -174,6 +203,8 @@ export class WorkerProcess {
       case "held":
         this.held = message.held;
         return this.#modules.onHeld();
+      case "backlog":
+        return this.#modules.onBacklog(message.cause);
       case "profile":
         return this.#onProfile?.(message.profile);
       case "log":

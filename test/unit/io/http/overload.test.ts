@@ -1,18 +1,21 @@
 // That the routes pass the load shedder. Its rules are tested on virtual time, in test/unit/node/overload.
 import { once } from "node:events";
-import { connect, createServer, type AddressInfo } from "node:net";
+import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect, onTestFinished, test, vi } from "vitest";
+import { connect } from "node:tls";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { KvError } from "../../../../src/core/errors.ts";
 import { LoadShedder } from "../../../../src/node/http/overload/load-shedder.ts";
 import { NewConnections } from "../../../../src/node/http/overload/new-connections.ts";
-import { OverloadDetector } from "../../../../src/node/http/overload/overload-detector.ts";
-import { SendTimes } from "../../../../src/node/http/request/send-times.ts";
+import { Certificates } from "../../../../src/node/io/certificates.ts";
 import { PauseDetector, STALL_MS_MIN } from "../../../../src/node/io/pause-detector.ts";
 import { systemClock } from "../../../../src/node/io/system-clock.ts";
 import type { Operations } from "../../../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { eventually } from "../../../support/eventually.ts";
+import { needs } from "../../../support/needs.ts";
+import { CertificateAuthority } from "../../../support/processes/certificate-authority.ts";
+import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import { problemOf, startApi } from "./api.ts";
 
 const KEY = "/v1/kv/default/k";
@@ -76,57 +79,44 @@ test.each(["/livez", "/readyz", "/metrics", "/v1/cluster"])(
   },
 );
 
-/** Connects, and resolves once the connection is in the queue. It stays there until `release`. */
-async function queuedConnection({ port }: { port: number }) {
+/** A node with TLS, and a connection whose handshake stays in the queue until `release`. */
+async function queuedHandshake(operations: Partial<Operations> = {}) {
+  const authority = CertificateAuthority.create(temporaryFolder(), "authority");
+  const { cert, key } = authority.issue("IP:127.0.0.1");
+  const certificates = await Certificates.open(
+    { tlsCa: authority.ca, tlsCert: cert, tlsKey: key },
+    { clock: systemClock, telemetry: new RecordingTelemetry() },
+  );
+  const api = await startApi({ certificates, operations });
   const begin = vi.spyOn(NewConnections.prototype, "beginOne").mockReturnValue(false);
   onTestFinished(() => begin.mockRestore());
-  const client = connect(port, "127.0.0.1");
+  const client = connect({ ...api.address, ca: readFileSync(authority.ca) });
   onTestFinished(() => void client.destroy());
   const failed = once(client, "error");
   await eventually(() => expect(begin).toHaveBeenCalled());
-  return { client, failed, release: () => begin.mockRestore() };
+  return { api, client, failed, release: () => begin.mockRestore() };
 }
 
-test("a write whose client has left while its connection was queued counts as abandoned", async () => {
-  // Otherwise a stall of this machine could explain the result.
-  using _stalls = vi.spyOn(PauseDetector.prototype, "pauseEndedAt").mockReturnValue(-Infinity);
-  const abandoned: unknown[] = [];
-  const write: Operations["write"] = async ({ arrival }) => {
-    await arrival?.awaitClose?.();
-    abandoned.push(arrival?.isAbandoned);
-    throw new KvError("overloaded", "not started");
-  };
-  const api = await startApi({ operations: { write } });
-  const { client, release } = await queuedConnection(api.address);
-  client.end(`DELETE ${KEY} HTTP/1.1\r\nHost: localhost\r\n\r\n`).resume();
-  await sleep(STALL_MS_MIN + 10);
-  release();
-  await fetch(`http://127.0.0.1:${api.address.port}/livez`);
-  await eventually(() => expect(abandoned).toEqual([true]));
-});
-
-test("a drain resets the queued connections", async () => {
-  const api = await startApi({});
-  const { failed } = await queuedConnection(api.address);
-  await api.drain();
-  expect(await failed).toMatchObject([{ code: "ECONNRESET" }]);
-});
-
-test("in a worker, a connection that has waited for its handover counts as backlogged", async () => {
-  const update = vi.spyOn(OverloadDetector.prototype, "update");
-  onTestFinished(() => update.mockRestore());
-  const worker = await startApi({});
-  // The first seems to come from the future, so that a slow machine cannot make it late.
-  const waitsMs = [-60_000, 100];
-  const member = createServer((socket) => {
-    const arrival = new SendTimes(systemClock).share();
-    worker.adopt(socket, { ...arrival, sharedAtMs: arrival.sharedAtMs - (waitsMs.shift() ?? 0) });
+describe.skipIf(!needs("openssl"))("a queued handshake", () => {
+  test("counts as a delay, so a write whose client leaves is abandoned", async () => {
+    // Otherwise a stall of this machine could explain the result.
+    using _stalls = vi.spyOn(PauseDetector.prototype, "pauseEndedAt").mockReturnValue(-Infinity);
+    const abandoned: unknown[] = [];
+    const write: Operations["write"] = async ({ arrival }) => {
+      await eventually(() => expect(arrival?.isAbandoned).toBe(true));
+      abandoned.push(arrival?.isAbandoned);
+      throw new KvError("overloaded", "not started");
+    };
+    const { client, release } = await queuedHandshake({ write });
+    client.end(`DELETE ${KEY} HTTP/1.1\r\nHost: localhost\r\n\r\n`).resume();
+    await sleep(STALL_MS_MIN + 10);
+    release();
+    await eventually(() => expect(abandoned).toEqual([true]));
   });
-  await once(member.listen(0, "127.0.0.1"), "listening");
-  onTestFinished(() => void member.close());
-  const url = `http://127.0.0.1:${(member.address() as AddressInfo).port}${KEY}`;
-  while (waitsMs.length > 0) await fetch(url, { headers: { connection: "close" } });
-  await eventually(() =>
-    expect(update.mock.lastCall?.[0].accepts).toEqual({ all: 2, backlogged: 1 }),
-  );
+
+  test("is reset by a drain", async () => {
+    const { api, failed } = await queuedHandshake();
+    await api.drain();
+    expect(await failed).toMatchObject([{ code: "ECONNRESET" }]);
+  });
 });

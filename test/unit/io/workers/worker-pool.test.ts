@@ -1,9 +1,13 @@
+import { once } from "node:events";
 import { writeFileSync } from "node:fs";
+import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import type { Config } from "../../../../src/core/config/config.ts";
 import { AppliedFiles } from "../../../../src/node/io/files/watched-files.ts";
 import { ClientBytes } from "../../../../src/node/http/request/client-bytes.ts";
+import { SendTimes } from "../../../../src/node/http/request/send-times.ts";
+import { systemClock } from "../../../../src/node/io/system-clock.ts";
 import { NO_USAGE } from "../../../../src/node/io/process-metrics.ts";
 import { systemTelemetry } from "../../../../src/node/io/telemetry.ts";
 import { WorkerPool } from "../../../../src/node/http/workers/worker-pool.ts";
@@ -21,6 +25,7 @@ process.on("message", (text) => {
   send({ kind: "response", call, ...(kind === "totals" && { totals, cpuDemand: 0.75 }) });
 });
 send({ kind: "held", held: [["ada", 30]] });
+send({ kind: "backlog", cause: "saturated" });
 send({ kind: "ready" });`;
 const PATIENT = { timeout: 60_000 };
 
@@ -28,6 +33,7 @@ function startPool(fitting: () => number) {
   const mainFile = join(temporaryFolder(), "worker.cjs");
   writeFileSync(mainFile, WORKER);
   const lines: string[] = [];
+  const backlogs: string[] = [];
   const telemetry = systemTelemetry({
     level: "silent",
     base: {},
@@ -43,13 +49,14 @@ function startPool(fitting: () => number) {
       appliedFiles: new AppliedFiles(),
       telemetry,
       fitting,
+      onBacklog: (cause) => void backlogs.push(cause),
       obstacle: () => undefined,
       release: async () => {},
     },
   );
   onTestFinished(() => pool.drain());
   pool.start({ relay: { port: 1, token: "" }, clientBytes });
-  return { clientBytes, lines, pool, telemetry };
+  return { backlogs, clientBytes, lines, pool, telemetry };
 }
 
 test("a member reports the sum of its workers' queues, and the CPU demand of the busiest", async () => {
@@ -72,4 +79,29 @@ test("all processes share one byte budget, and a worker that no longer fits stop
   fitting = 1;
   await expect.poll(() => isFull("ada"), PATIENT).toBe(false);
   expect(pool.pids).toHaveLength(1);
+});
+
+test("a worker's backlog is reported to its member", async () => {
+  const { backlogs } = startPool(() => 1);
+  await expect.poll(() => backlogs, PATIENT).toEqual(["saturated"]);
+});
+
+test("the member takes back the connections that wait for a stuck worker, all but the one that was sent", async () => {
+  const { pool } = startPool(() => 1);
+  await expect.poll(() => pool.isAvailable, PATIENT).toBe(true);
+  const sockets: Socket[] = [];
+  const server = createServer({ pauseOnConnect: true }, (socket) => sockets.push(socket));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const clients = [1, 2, 3].map(() => connect((server.address() as AddressInfo).port, "127.0.0.1"));
+  onTestFinished(() => {
+    for (const socket of [...clients, ...sockets]) socket.destroy();
+    server.close();
+    pool.abort();
+  });
+  await expect.poll(() => sockets.length === 3 && pool.isAvailable, PATIENT).toBe(true);
+  for (const pid of pool.pids) process.kill(pid, "SIGSTOP");
+  const arrival = new SendTimes(systemClock).share();
+  const areTaken = await Promise.all(sockets.map((socket) => pool.handOver(socket, arrival)));
+  expect(areTaken).toEqual([true, false, false]);
+  expect(pool.connections).toBe(1);
 });

@@ -4,7 +4,7 @@ import { ModelNode } from "./model-node.ts";
 
 test("a surge is a backlog before its first refusal, and for seconds after its last", async () => {
   const node = new ModelNode({ perSecond: 200 });
-  const surge = node.openLoop(2_000, 4);
+  const surge = node.openLoop(2_000, 4, { patienceMs: 2_000 });
   await node.time.advance(300);
   expect(node.telemetry.count("shedRequests", "write")).toBe(0);
   expect(node.hasBacklog).toBe(true);

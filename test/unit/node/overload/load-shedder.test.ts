@@ -1,6 +1,4 @@
 import { describe, expect, test } from "vitest";
-import { AdaptiveLimit } from "../../../../src/node/http/overload/adaptive-limit.ts";
-import { OverloadDetector } from "../../../../src/node/http/overload/overload-detector.ts";
 import { ModelNode, type Call } from "./model-node.ts";
 
 const resultsOf = (calls: readonly Call[]) => [...new Set(calls.map(({ result }) => result))];
@@ -20,16 +18,13 @@ describe("callers that do not wait for each other", () => {
   test.each([
     { factor: 1.5, patienceMs: 3_000 },
     { factor: 10, patienceMs: 3_000 },
-    { factor: 3, patienceMs: Infinity },
     { factor: 3, patienceMs: 700 },
   ])(
     "get the capacity of 200/s at $factor times as much, if they wait $patienceMs ms",
     async ({ factor, patienceMs }) => {
       const node = new ModelNode({ perSecond: 200 });
-      const calls = await node.run(node.openLoop(200 * factor, 10, { patienceMs }));
-      const served = succeeded(calls, 6, 10);
-      expect(served.length).toBeGreaterThan(0.9 * 200 * 4);
-      expect(slowestMs(served)).toBeLessThan(1_000);
+      const calls = await node.run(node.openLoop(200 * factor, 60, { patienceMs }));
+      expect(succeeded(calls, 5, 60).length).toBeGreaterThan(0.9 * 200 * 55);
       const refused = calls.filter(({ result }) => result === "refused");
       expect(refused.filter(({ startedAt }) => startedAt !== undefined)).toEqual([]);
       expect(node.telemetry.count("shedRequests", "write")).toBe(refused.length);
@@ -38,37 +33,42 @@ describe("callers that do not wait for each other", () => {
     },
   );
 
-  test("are served in time during the trials of a long surge", async () => {
+  test("are served again within 3 s of their surge, whenever it ends", async () => {
+    for (const seconds of [2, 4, 6, 9, 13]) {
+      const node = new ModelNode({ perSecond: 200 });
+      const options = { patienceMs: 3_000 };
+      const surge = node.openLoop(600, seconds, options);
+      await node.time.advance(seconds * 1_000);
+      const [calm] = await node.run(Promise.all([node.openLoop(100, 8, options), surge]));
+      expect(resultsOf(calm.slice(300)), `after ${seconds} s`).toEqual(["ok"]);
+    }
+  });
+
+  test("wait for no more than 30 s, even if they never give up", async () => {
     const node = new ModelNode({ perSecond: 200 });
-    const calls = await node.run(node.openLoop(600, 60, { patienceMs: 3_000 }));
-    expect(resultsOf(calls)).toEqual(["ok", "refused"]);
-    expect(succeeded(calls, 10, 60).length).toBeGreaterThan(0.95 * 200 * 50);
+    const calls = await node.run(node.openLoop(600, 70));
+    expect(succeeded(calls, 0, 70).length).toBeGreaterThan(0.95 * 200 * 70);
+    expect(slowestMs(calls)).toBeLessThan(31_000);
   });
 
-  test("are refused within 800 ms if their surge returns after it has eased", async () => {
-    const node = new ModelNode({ perSecond: 200 });
-    await node.run(node.openLoop(300, 4));
-    await node.run(node.openLoop(100, 4));
-    expect(node.telemetry.lines.at(-1)).toMatchObject({ level: "info" });
-    expect(resultsOf(await node.run(node.openLoop(1_000, 0.8)))).toContain("refused");
+  test("get the capacity of a saturated replica, although this process is idle", async () => {
+    const node = new ModelNode({ perSecond: 1_000, cpuDemand: 0 });
+    const calls = await node.run(node.openLoop(2_000, 20, { timeoutMs: 1_000 }));
+    expect(succeeded(calls, 5, 20).length).toBeGreaterThan(0.7 * 1_000 * 15);
   });
 
-  test("are refused within 800 ms if they open 2,000 connections a second", async () => {
-    const node = new ModelNode({ perSecond: 2_000 });
-    expect(resultsOf(await node.run(node.openLoop(4_000, 0.8)))).toContain("refused");
-  });
-
-  test("are refused although they keep the kernel's queue full", async () => {
-    const node = Object.assign(new ModelNode({ perSecond: 200 }), { isBacklogged: true });
-    const calls = await node.run(node.openLoop(2_000, 10, { patienceMs: 3_000 }));
-    expect(succeeded(calls, 6, 10).length).toBeGreaterThan(0.9 * 200 * 4);
+  test("are never refused with --load-shedding off", async () => {
+    const node = new ModelNode({ perSecond: 200, loadShedding: "off", hasTls: true });
+    const calls = await node.run(node.openLoop(1_000, 6, { patienceMs: 3_000 }));
+    expect(resultsOf(calls)).toEqual(["ok", "unknown"]);
+    expect(calls.filter(({ sentAt, startedAt }) => startedAt !== sentAt)).toEqual([]);
   });
 
   test("fail neither another user's writes, nor reads and renewals", async () => {
     const node = new ModelNode({ perSecond: 200 });
     const [noisy, ...others] = await node.run(
       Promise.all([
-        node.openLoop(1_000, 8, { user: "noisy" }),
+        node.openLoop(1_000, 8, { user: "noisy", patienceMs: 3_000 }),
         node.openLoop(10, 8, { user: "quiet" }),
         node.openLoop(10, 8, { user: "noisy", kind: "read" }),
         node.openLoop(10, 8, { user: "noisy", kind: "renewal" }),
@@ -79,23 +79,61 @@ describe("callers that do not wait for each other", () => {
     expect(slowestMs(others.flat())).toBeLessThan(1_000);
   });
 
-  test.each([
-    { hasReturned: true, results: ["ok"] },
-    { hasReturned: false, results: ["ok", "refused"] },
-  ])(
-    "at half of the capacity get $results if the node is slow for 3 s (a member has returned: $hasReturned)",
-    async ({ hasReturned, results }) => {
-      const node = new ModelNode({ perSecond: 400 });
-      node.time.after(1_000, () => (node.reachableMembers += Number(hasReturned)));
-      for (let ms = 2_000; ms < 5_000; ms += 100) node.time.after(ms, () => node.stall(120));
-      expect(resultsOf(await node.run(node.openLoop(200, 10)))).toEqual(results);
+  test.each([700, 3_000])(
+    "are not refused at half of the capacity after a stall of %i ms",
+    async (ms) => {
+      const node = new ModelNode({ perSecond: 1_000 });
+      node.time.after(1_000, () => node.stall(ms));
+      expect(resultsOf(await node.run(node.openLoop(500, 8)))).not.toContain("refused");
     },
   );
+});
 
-  test("are not refused at half of the capacity after a stall of 700 ms", async () => {
-    const node = new ModelNode({ perSecond: 1_000 });
-    node.time.after(1_000, () => node.stall(700));
-    expect(resultsOf(await node.run(node.openLoop(500, 4)))).toEqual(["ok"]);
+describe("latency alone does not hold requests back", () => {
+  test.each([400, 1_200])("1,000 writes a second, which begin to take %i ms", async (ms) => {
+    const node = new ModelNode({ perSecond: 10_000 });
+    node.time.after(1_000, () => (node.latencyMs = ms));
+    const calls = await node.run(node.openLoop(1_000, 25, { patienceMs: 10_000 }));
+    expect(resultsOf(calls)).toEqual(["ok"]);
+    expect(slowestMs(succeeded(calls, 22, 25))).toBeLessThan(ms + 200);
+  });
+
+  test.each([
+    { latencyMs: 400, cpuDemand: 1 },
+    { latencyMs: 1_600, cpuDemand: 0 },
+  ])("300 writes a second that a lower limit makes no faster: %o", async (options) => {
+    const node = new ModelNode({ perSecond: 10_000, ...options });
+    const calls = await node.run(node.openLoop(300, 40, { patienceMs: 10_000 }));
+    expect(resultsOf(calls)).toEqual(["ok"]);
+    expect(slowestMs(succeeded(calls, 37, 40))).toBeLessThan(options.latencyMs + 200);
+  });
+
+  test("a latency that was tolerated does not outlast its cause", async () => {
+    const node = new ModelNode({ perSecond: 1_000, latencyMs: 600, cpuDemand: 1 });
+    await node.run(node.openLoop(300, 10));
+    node.latencyMs = 1;
+    const calls = await node.run(node.closedLoop(2_000, 30));
+    const runMs = succeeded(calls, 25, 30).map(({ endedAt, startedAt = 0 }) => endedAt - startedAt);
+    expect(Math.max(...runMs)).toBeLessThan(300);
+  });
+
+  test("slow writes beside a few fast ones", async () => {
+    const node = new ModelNode({ perSecond: 10_000, latencyMs: 360 });
+    const [slow] = await node.run(
+      Promise.all([node.openLoop(1_000, 8), node.openLoop(30, 8, { blockedMs: 1 })]),
+    );
+    expect(slowestMs(succeeded(slow, 6, 8))).toBeLessThan(500);
+  });
+
+  test("slow writes in a process that waiting readers saturate", async () => {
+    const node = new ModelNode({ perSecond: 5_000 });
+    const [writes] = await node.run(
+      Promise.all([
+        node.openLoop(300, 8, { blockedMs: 600 }),
+        node.closedLoop(200, 8, { kind: "read" }),
+      ]),
+    );
+    expect(slowestMs(succeeded(writes, 6, 8))).toBeLessThan(800);
   });
 });
 
@@ -113,31 +151,40 @@ describe("slow is not refused", () => {
     },
   );
 
-  test.each([500, 1_500])(
-    "3,000 waiting callers that connect at once, of which the node accepts %i a second",
-    async (perSecond) => {
-      const node = Object.assign(new ModelNode({ perSecond: 1_000 }), { isBacklogged: true });
-      const groups: Promise<Call[]>[] = [];
-      for (let accepted = 0; accepted < 3_000; accepted += 30) {
-        groups.push(node.closedLoop(30, 8));
-        await node.time.advance(30_000 / perSecond);
-      }
-      expect(resultsOf((await node.run(Promise.all(groups))).flat())).toEqual(["ok"]);
+  test.each([3, 20])("3,000 waiting callers that start over %i s", async (seconds) => {
+    const node = new ModelNode({ perSecond: 500 });
+    const groups: Promise<Call[]>[] = [];
+    for (let started = 0; started < 3_000; started += 30) {
+      groups.push(node.closedLoop(30, seconds + 5));
+      await node.time.advance(seconds * 10);
+    }
+    expect(resultsOf((await node.run(Promise.all(groups))).flat())).toEqual(["ok"]);
+  });
+
+  test("waiting callers beside impatient ones, which are a minority", async () => {
+    const node = new ModelNode({ perSecond: 500 });
+    const [patient] = await node.run(
+      Promise.all([node.closedLoop(1_000, 8), node.openLoop(100, 8, { patienceMs: 200 })]),
+    );
+    expect(resultsOf(patient)).toEqual(["ok"]);
+  });
+
+  test("3,000 waiting callers of a saturated replica queue here, and do not run into their timeouts", async () => {
+    const node = new ModelNode({ perSecond: 500, cpuDemand: 0 });
+    const calls = await node.run(node.closedLoop(3_000, 30));
+    expect(resultsOf(calls)).toEqual(["ok"]);
+    const runMs = calls.map(({ endedAt, startedAt = 0 }) => endedAt - startedAt);
+    expect(Math.max(...runMs)).toBeLessThan(2_000);
+  });
+
+  test.each([400, 1_000])(
+    "a burst of 5,000 calls to replicas that take %i ms",
+    async (latencyMs) => {
+      const node = new ModelNode({ perSecond: 1_000, cpuDemand: 0, latencyMs });
+      const calls = await node.run(Promise.all(Array.from({ length: 5_000 }, () => node.call())));
+      expect(resultsOf(calls)).toEqual(["ok"]);
     },
   );
-
-  test("waiting callers that connect at once, if the process stalls for a second meanwhile", () => {
-    const detector = new OverloadDetector();
-    const times = Array.from({ length: 30 }, (_, nth) => nth * 100 + (nth < 20 ? 0 : 1_000));
-    const overloadedAt = times.filter((at, nth) => {
-      for (let caller = 0; caller < 100; caller++) detector.arrived({ reusesConnection: true });
-      const connections = 100 * (nth + 1);
-      const accepts = { all: connections, backlogged: connections };
-      detector.update({ accepts, at, connections, delayMs: at, isAfterPause: false, members: 0 });
-      return detector.isOverloaded;
-    });
-    expect(overloadedAt).toEqual([]);
-  });
 
   test("a burst of 10,000 calls whose connections open over 3 s", async () => {
     const node = new ModelNode({ perSecond: 1_000 });
@@ -148,32 +195,11 @@ describe("slow is not refused", () => {
 
   test("waiting callers that ignore Retry-After do not keep a node overloaded after a surge", async () => {
     const node = new ModelNode({ perSecond: 200 });
-    const [calls] = await node.run(Promise.all([node.closedLoop(300, 30), node.openLoop(600, 3)]));
+    const [calls] = await node.run(
+      Promise.all([node.closedLoop(300, 30), node.openLoop(600, 5, { patienceMs: 2_000 })]),
+    );
     expect(resultsOf(calls)).toContain("refused");
     expect(resultsOf(calls.slice(-500))).toEqual(["ok"]);
-  });
-
-  test("the backlog of a process that was frozen", async () => {
-    const node = Object.assign(new ModelNode({ perSecond: 2_000 }), { isAfterPause: true });
-    expect(resultsOf(await node.run(node.openLoop(4_000, 1)))).toEqual(["ok"]);
-  });
-
-  test("a burst soon after a surge", async () => {
-    const node = new ModelNode({ perSecond: 1_000 });
-    await node.run(node.openLoop(3_000, 3));
-    await node.time.advance(300);
-    for (const kind of ["write", "read"] as const) {
-      const burst = Array.from({ length: 500 }, () => node.call({ kind }));
-      expect(resultsOf(await node.run(Promise.all(burst)))).toEqual(["ok"]);
-    }
-  });
-
-  test("replicas that take 400 ms to reach do not limit the throughput", async () => {
-    const node = new ModelNode({ perSecond: 5_000, latencyMs: 400 });
-    await node.run(node.openLoop(10, 1));
-    const calls = await node.run(node.openLoop(1_000, 6));
-    expect(resultsOf(calls)).toEqual(["ok"]);
-    expect(slowestMs(succeeded(calls, 4, 6))).toBeLessThan(550);
   });
 
   test("300 callers on one key do not delay the writes of other keys", async () => {
@@ -192,37 +218,6 @@ describe("slow is not refused", () => {
   });
 });
 
-test.each([
-  { isOverloaded: true, utilisation: 0.8, targetMs: 300 },
-  { isOverloaded: false, utilisation: 1, targetMs: 100 },
-  { isOverloaded: false, utilisation: 0.8, targetMs: 1_600 },
-])(
-  "a latency counts as distance only in a process with time to spare: %o",
-  ({ targetMs, ...usage }) => {
-    const limit = new AdaptiveLimit({ min: 32, initial: 128, targetDelayMs: 100 });
-    limit.observe({ isServed: true, keys: 1, startedAt: 0, timeoutMs: undefined }, 1_500);
-    limit.update({ ...usage, hasQueued: true, peak: 32 }, 1_500);
-    expect(limit.targetMs).toBe(targetMs);
-  },
-);
-
-test("a saturated process starts few more requests while none ends", async () => {
-  const node = new ModelNode({ perSecond: 1_000 });
-  node.stall(1_000);
-  const calls = await node.run(node.openLoop(200, 0.9));
-  expect(resultsOf(calls)).toEqual(["ok"]);
-  expect(calls.filter(({ startedAt = 0 }) => startedAt < 500).length).toBeLessThan(80);
-});
-
-test("a saturated process starts a write at once beside 40 that wait for locks", async () => {
-  const node = new ModelNode({ perSecond: 1_000 });
-  node.stall(1_000);
-  for (let nth = 0; nth < 40; nth++) void node.call({ blockedMs: 5_000 });
-  await node.time.advance(350);
-  const { sentAt, startedAt } = await node.run(node.call());
-  expect(startedAt).toBe(sentAt);
-});
-
 test("a client's timeout includes its wait, and a request does not start without time to finish", async () => {
   const node = new ModelNode({ perSecond: 500 });
   const calls = await node.run(
@@ -236,14 +231,7 @@ test("a client's timeout includes its wait, and a request does not start without
 
 test("an idle node keeps no timer", async () => {
   const node = new ModelNode({ perSecond: 200 });
-  await node.run(node.openLoop(1_000, 3));
+  await node.run(node.openLoop(1_000, 4, { patienceMs: 1_500 }));
   await node.time.advance(3_000);
   expect(await node.time.step()).toBe(false);
-});
-
-test("a process that keeps pausing still notices an overload", async () => {
-  const node = Object.assign(new ModelNode({ perSecond: 200 }), { isAfterPause: true });
-  const calls = await node.run(node.openLoop(600, 14));
-  expect(succeeded(calls, 11, 14).length).toBeGreaterThan(400);
-  expect(slowestMs(succeeded(calls, 11, 14))).toBeLessThan(1_500);
 });

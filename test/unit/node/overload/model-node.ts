@@ -5,6 +5,8 @@ import { sleep } from "../../../../src/ports/clock.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 
+const TIMEOUT_MS = 2_000;
+
 export interface CallOptions {
   readonly kind?: RequestKind;
   readonly user?: string;
@@ -23,6 +25,9 @@ interface NodeOptions {
   readonly perSecond: number;
   readonly latencyMs?: number;
   readonly hasTls?: boolean;
+  /** That of the process, if the resource is not its CPU: 0 if it is on another node, 1 if other work saturates it. */
+  readonly cpuDemand?: number;
+  readonly loadShedding?: "off";
 }
 
 export interface Call {
@@ -30,7 +35,7 @@ export interface Call {
   startedAt?: number;
   leftMs?: number | undefined;
   endedAt: number;
-  result: "pending" | "ok" | "late" | "refused" | "reset";
+  result: "pending" | "ok" | "late" | "refused" | "reset" | "unknown";
 }
 
 /** A real `LoadShedder` on virtual time, in front of one FIFO resource, and callers with a pool of connections. */
@@ -38,36 +43,43 @@ export class ModelNode {
   readonly time = new VirtualTime({ drain: nextTurn });
   readonly telemetry = new RecordingTelemetry();
   readonly shedder: LoadShedder;
-  isAfterPause = false;
-  reachableMembers = 0;
-  /** New connections come out of the kernel's queue, as fast as the node accepts them. */
-  isBacklogged = false;
-  readonly #accepts = { all: 0, backlogged: 0 };
+  /** What each request waits without using the resource, as for an fsync or a distant replica. */
+  latencyMs: number;
+  readonly #hasTls: boolean;
   readonly #backlog = new Backlog();
   readonly #clock = this.time.clock();
   readonly #costMs: number;
-  readonly #latencyMs: number;
   #freeAt = 0;
   #hotKeyFreeAt = 0;
-  #connections = 0;
+  #workMs = 0;
+  #measured = { at: 0, busyMs: 0 };
   #freeConnections = 0;
 
-  constructor({ hasTls = false, latencyMs = 1, perSecond }: NodeOptions) {
+  constructor({ hasTls = false, cpuDemand, latencyMs = 1, loadShedding, perSecond }: NodeOptions) {
     this.#costMs = 1_000 / perSecond;
-    this.#latencyMs = latencyMs;
+    this.#hasTls = hasTls;
+    this.latencyMs = latencyMs;
     this.shedder = new LoadShedder(
-      { hasTls, requestTimeoutMaxMs: 30_000 },
+      {
+        loadShedding: loadShedding ?? "on",
+        operationsMax: 4_096,
+        requestTimeoutMs: TIMEOUT_MS,
+        requestTimeoutMaxMs: 30_000,
+      },
       {
         backlog: this.#backlog,
         clock: this.#clock,
         telemetry: this.telemetry,
-        accepts: () => ({ ...this.#accepts }),
-        connections: () => this.#connections,
-        isAfterPause: () => this.isAfterPause,
-        reachableMembers: () => this.reachableMembers,
-        utilisation: () => Number(this.#freeAt > this.#clock.now()),
+        cpuDemand: () => cpuDemand ?? this.#busyShare(),
       },
     );
+  }
+
+  #busyShare(): number {
+    const before = this.#measured;
+    const at = this.#clock.now();
+    this.#measured = { at, busyMs: this.#workMs - Math.max(0, this.#freeAt - at) };
+    return (this.#measured.busyMs - before.busyMs) / (at - before.at) || 0;
   }
 
   get hasBacklog(): boolean {
@@ -77,65 +89,58 @@ export class ModelNode {
   /** The resource does nothing for this long. */
   stall(ms: number): void {
     this.#freeAt = Math.max(this.#freeAt, this.#clock.now()) + ms;
+    this.#workMs += ms;
   }
 
   /** @returns whether the node has begun to read the connection */
   connect(address: string): Promise<boolean> {
     return new Promise((resolve) => {
       const [begin, reset] = [() => resolve(true), () => resolve(false)];
-      this.shedder.queueConnection({ address: () => address, begin, reset });
+      this.shedder.queueHandshake({ address, begin, reset });
     });
   }
 
   async call(options: CallOptions = {}): Promise<Call> {
-    const {
-      blockedMs,
-      kind = "write",
-      neverReuses,
-      patienceMs = Infinity,
-      timeoutMs,
-      user,
-    } = options;
+    const { kind = "write", neverReuses, patienceMs = Infinity, timeoutMs, user } = options;
     const clock = this.#clock;
     const call: Call = { sentAt: clock.now(), endedAt: Infinity, result: "pending" };
     const reusesConnection = this.#freeConnections > 0 && neverReuses !== true;
     if (reusesConnection) this.#freeConnections -= 1;
-    else {
-      this.#connections += 1;
-      this.#accepts.all += 1;
-      this.#accepts.backlogged += Number(this.isBacklogged);
-      if (!(await this.connect("service"))) {
-        this.#connections -= 1;
-        return { ...call, endedAt: clock.now(), result: "reset" };
-      }
-    }
+    else if (this.#hasTls && !(await this.connect("service")))
+      return { ...call, endedAt: clock.now(), result: "reset" };
     const requester = {
       user,
-      reusesConnection,
       get isAbandoned() {
         return clock.now() - call.sentAt > patienceMs;
       },
     };
-    const start = (leftMs: number | undefined): Promise<void> => {
+    const start = async (leftMs: number | undefined): Promise<void> => {
       Object.assign(call, { startedAt: clock.now(), leftMs });
-      if (options.isForHotKey === true) {
-        this.#hotKeyFreeAt = Math.max(this.#hotKeyFreeAt, clock.now()) + 10;
-        return sleep(clock, this.#hotKeyFreeAt - clock.now());
-      }
-      if (blockedMs === undefined) this.stall(this.#costMs);
-      return sleep(clock, blockedMs ?? this.#freeAt - clock.now() + this.#latencyMs);
+      const neededMs = this.#begin(options);
+      await sleep(clock, Math.min(neededMs, leftMs ?? TIMEOUT_MS));
+      if (neededMs > (leftMs ?? TIMEOUT_MS)) throw new Error("timeout");
     };
     const slots = options.isForHotKey === true ? [1] : [];
     call.result = await this.shedder
       .run(requester, { kind, keys: 1, slots, timeoutMs, start, onRefused: () => {} })
       .then(
         () => (requester.isAbandoned ? "late" : "ok"),
-        () => "refused",
+        () => (call.startedAt === undefined ? "refused" : "unknown"),
       );
     call.endedAt = clock.now();
-    if (requester.isAbandoned) this.#connections -= 1;
-    else this.#freeConnections += 1;
+    if (!requester.isAbandoned) this.#freeConnections += 1;
     return call;
+  }
+
+  /** @returns how long the request needs. Its work is done even if it times out. */
+  #begin({ blockedMs, isForHotKey }: CallOptions): number {
+    const now = this.#clock.now();
+    if (isForHotKey === true) {
+      this.#hotKeyFreeAt = Math.max(this.#hotKeyFreeAt, now) + 10;
+      return this.#hotKeyFreeAt - now;
+    }
+    if (blockedMs === undefined) this.stall(this.#costMs);
+    return blockedMs ?? this.#freeAt - now + this.latencyMs;
   }
 
   /** Calls that do not wait for each other. */
