@@ -91,6 +91,8 @@ export class CollectionPace {
   }
 
   get deathsPerSecond(): number {
+    // Collection is off, so no pace would remove anything.
+    if (this.#options.forgetAfterMs === 0) return 0;
     return this.#deaths.sample(this.#worker.clock.now(), this.#modules.commits.addedShortLived);
   }
 

@@ -15,6 +15,7 @@ interface Conditions {
   readonly limit?: number;
   readonly collectedShare?: number;
   readonly isBusy?: boolean;
+  readonly isOff?: boolean;
 }
 
 /** Runs one endless pass. @returns its rate after four grace periods */
@@ -35,7 +36,11 @@ async function endlessPass(conditions: Conditions): Promise<{ rate: number; isBe
       }
     },
   });
-  const timing = { forgetAfterMs: GRACE_MS, requestTimeoutMaxMs: 1, heartbeatEveryMs: 1 };
+  const timing = {
+    forgetAfterMs: conditions.isOff === true ? 0 : GRACE_MS,
+    requestTimeoutMaxMs: 1,
+    heartbeatEveryMs: 1,
+  };
   const pace = new CollectionPace(
     worker,
     { ...timing, antiEntropyKeysPerSecond: limit },
@@ -61,6 +66,7 @@ test.each([
   ["a static database", { deathsPerSecond: 0, pageMs: 2 }, 1_000, false],
   ["a static database on a slow node", { deathsPerSecond: 0, pageMs: 100 }, 250, false],
   ["2,000 deaths a second", { deathsPerSecond: 2_000, pageMs: 2 }, 16_000, false],
+  ["them with collection off", { deathsPerSecond: 2_000, pageMs: 2, isOff: true }, 1_000, false],
   ["them on a slow node", { deathsPerSecond: 2_000, pageMs: 50 }, 16_000, false],
   ["them on too slow a node", { deathsPerSecond: 2_000, pageMs: 500 }, 2_000, true],
   ["them with a high limit", { deathsPerSecond: 2_000, pageMs: 20, limit: 5_000 }, 5_000, false],
