@@ -1,13 +1,14 @@
 import { basename } from "node:path";
 import { checkAll } from "../../test-bench/checker/check-all.ts";
-import { asIfStrict } from "../../test-bench/checker/collections/as-if-strict.ts";
-import type { History, Verdict } from "../../test-bench/checker/history.ts";
+import { asIfStrict, hasWeakSettings } from "../../test-bench/checker/collections/as-if-strict.ts";
+import { withExemptions } from "../../test-bench/checker/exemptions.ts";
+import type { Checker, History, Verdict } from "../../test-bench/checker/history.ts";
 import { findingFields } from "../../test-bench/checker/lines/finding-fields.ts";
 import {
   countsByOperation,
   type OperationCounts,
 } from "../../test-bench/report/operation-counts.ts";
-import { verdictOf, type Report } from "../../test-bench/report/report.ts";
+import { anomaliesOf, verdictOf, type Report } from "../../test-bench/report/report.ts";
 import { shellWord } from "../output/quoting.ts";
 import type { Terminal } from "../output/output.ts";
 import { chosenCheckers, isOfUnknownMode, valuesChecker } from "./chosen-checkers.ts";
@@ -33,6 +34,7 @@ export interface ResultFields {
   readonly passed: boolean;
   readonly verdict: Verdict;
   readonly findings: readonly object[];
+  readonly anomalies?: readonly object[];
   readonly byOperation?: readonly OperationCounts[];
   readonly neverSeen?: readonly string[];
   readonly warnings?: readonly string[];
@@ -49,9 +51,9 @@ export async function checkFile(
   const { plainValues, skipped = 0, ...read } = await readHistory(files, modules);
   const seen = onlyKey === undefined ? read.history : historyOfKey(read.history, onlyKey);
   const history = flags.asIfStrict === true ? asIfStrict(seen) : seen;
-  const findings = plainValues
-    ? [valuesChecker(checkers)(history)]
-    : checkAll(history, chosenCheckers(history, checkers));
+  const { findings, anomalies } = plainValues
+    ? { findings: [valuesChecker(checkers)(history)], anomalies: [] }
+    : checkWith(chosenCheckers(history, checkers), history);
   const notes: string[] = [];
   if (skipped > 0) notes.push(`log lines that are not operations were skipped: ${skipped}`);
   if (seen.replicas.length === 0 && !plainValues) {
@@ -67,7 +69,18 @@ export async function checkFile(
   }
   const [name, command] = [basename(nameOf(file)), commandOf([file], flags)];
   const gaps = evidenceGaps(history, { plainValues });
-  return { report: { ...read, ...gaps, name, command, history, findings }, plainValues, notes };
+  const report = { ...read, ...gaps, name, command, history, findings, anomalies };
+  return { report, plainValues, notes };
+}
+
+function checkWith(
+  checkers: readonly Checker[],
+  history: History,
+): Pick<Report, "findings" | "anomalies"> {
+  const anomalies = hasWeakSettings(history)
+    ? anomaliesOf(history, checkers).filter(({ verdict }) => verdict === "false")
+    : [];
+  return { findings: withExemptions(checkAll(history, checkers), history, anomalies), anomalies };
 }
 
 /** The workload is unknown, so most gaps are warnings. A Jepsen history keeps the verdict that other checkers give it. */
@@ -90,11 +103,12 @@ function evidenceGaps(
 
 export function resultFields(report: Report): ResultFields {
   const verdict = verdictOf(report);
-  const { history, neverSeen = [], warnings = [] } = report;
+  const { history, anomalies = [], neverSeen = [], warnings = [] } = report;
   return {
     passed: verdict === "true",
     verdict,
     findings: report.findings.map(findingFields),
+    anomalies: anomalies.map(findingFields),
     byOperation: countsByOperation(history),
     neverSeen,
     warnings,

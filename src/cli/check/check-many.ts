@@ -1,4 +1,5 @@
 import { allOperations, type Finding } from "../../test-bench/checker/history.ts";
+import { countText } from "../../test-bench/checker/exemptions.ts";
 import { onOneLine } from "../../test-bench/checker/wording.ts";
 import { verdictOf, type Report } from "../../test-bench/report/report.ts";
 import { CliError, EXIT } from "../exit-code.ts";
@@ -88,7 +89,12 @@ function lineOf(result: FileResult, { colors }: Output): string {
   const { file, passed, verdict, error, neverSeen = [] } = result.fields;
   const checkers = result.findings.filter((it) => it.verdict === verdict).map((it) => it.checker);
   const gaps = neverSeen.map((state) => `never seen: ${state}`);
-  const reason = passed ? "" : `: ${error ?? [...checkers, ...gaps].join(", ")}`;
+  const allowed = result.findings.flatMap(({ checker, anomalyCount = 0 }) =>
+    anomalyCount === 0 ? [] : `${countText(anomalyCount)} ${checker}`,
+  );
+  const remark =
+    allowed.length === 0 ? "" : `: with anomalies that its settings allow (${allowed.join(", ")})`;
+  const reason = passed ? remark : `: ${error ?? [...checkers, ...gaps].join(", ")}`;
   const label = (passed ? colors.green : colors.red)(labelOf(result).padEnd(UNCHECKED.length));
   return `${label}  ${onOneLine(nameOf(file) + reason)}\n`;
 }

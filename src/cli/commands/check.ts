@@ -50,7 +50,7 @@ async function checkOne(file: string, flags: CheckFlags, modules: Terminal): Pro
   const fields = resultFields(report);
   await output.list(fields, fields.findings, () => {
     const { green, red } = output.colors;
-    const lines = summary(report.findings, report.neverSeen).split("\n");
+    const lines = summary(report.findings, report.neverSeen, report.anomalies).split("\n");
     const result = (fields.passed ? green : red)(lines.pop() ?? "");
     return output.data(`${[...countsLines(report.history), ...lines, result].join("\n")}\n`);
   });
@@ -62,7 +62,8 @@ async function checkOne(file: string, flags: CheckFlags, modules: Terminal): Pro
 
 const DESCRIPTION = `Checks saved histories for consistency violations, without a cluster. Each
 request is held to the guarantees of its own settings, assuming blocking read
-repair. Each operation is one line:
+repair. A checker that they exempt says so, and counts the anomalies that it
+found. Each operation is one line:
   {"process": 3, "key": "k1", "op": "put", "value": "3.17", "call": 12000,
    "return": 15000, "type": "ok", "node": "n2", "error": null,
    "n": 3, "r": 2, "w": 2, "durability": "sync"}

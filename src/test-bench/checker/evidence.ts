@@ -7,6 +7,7 @@ export const VIOLATIONS_MAX = 20;
 export class Evidence<O = AnyOperation> {
   readonly #checker: string;
   readonly #violations: Violation<O>[] = [];
+  #found = 0;
   #examined = 0;
   #undecided = false;
 
@@ -23,13 +24,14 @@ export class Evidence<O = AnyOperation> {
   }
 
   violation(key: string, operations: readonly (O | undefined)[], sentence: () => string): void {
+    this.#found += 1;
     if (this.isFull) return;
     const concerned = new Set(operations.filter((operation) => operation !== undefined));
     this.#violations.push({ key, sentence: sentence(), operations: [...concerned] });
   }
 
   get violations(): number {
-    return this.#violations.length;
+    return this.#found;
   }
 
   /** Further violations would not be kept. */
@@ -43,6 +45,7 @@ export class Evidence<O = AnyOperation> {
       checker: this.#checker,
       verdict: violated ? "false" : this.#undecided ? "unknown" : "true",
       violations: this.#violations,
+      ...(this.#found > VIOLATIONS_MAX && { omitted: this.#found - VIOLATIONS_MAX }),
       examined: this.#examined,
       ...(note === undefined ? {} : { note }),
     };

@@ -186,6 +186,12 @@ export interface Finding<O = AnyOperation> {
   readonly verdict: Verdict;
   /** Empty unless the verdict is `false`; at most the first few. */
   readonly violations: readonly Violation<O>[];
+  /** How many more violations were found than `violations` has. Some checkers stop at the limit instead. */
+  readonly omitted?: number | undefined;
+  /** The settings of some requests allow what this checker looks for, so its verdict `true` does not rule that out. */
+  readonly exempt?: true | undefined;
+  /** With `exempt`: how many such anomalies the history has. */
+  readonly anomalyCount?: number | undefined;
   /** How many cases were checked. If this is 0, the verdict `true` is vacuous. */
   readonly examined: number;
   /** Additional information, such as counts and latencies. */

@@ -1,4 +1,5 @@
 import { passed } from "./check-all.ts";
+import { countText } from "./exemptions.ts";
 import type { Finding } from "./history.ts";
 import { meaningOf } from "./meanings.ts";
 import { onOneLine, quoted } from "./wording.ts";
@@ -10,20 +11,33 @@ const OPENINGS = {
   unknown: "UNDECIDED  cannot rule out",
 } as const;
 
-/** A line for each checker with its evidence below it, and the overall result last. */
+const EXEMPT = "exempt     the settings allow";
+const ANOMALIES_SHOWN_MAX = 3;
+
+/**
+ * A line for each checker with its evidence below it, and the overall result last.
+ * @param anomalies the evidence for the exempt checkers
+ */
 export function summary(
   findings: readonly Finding<unknown>[],
   neverSeen: readonly string[] = [],
+  anomalies: readonly Finding<unknown>[] = [],
 ): string {
-  const lines = findings.flatMap((finding) => [head(finding), ...evidence(finding)]);
+  const lines = findings.flatMap((finding) => {
+    const allowed = anomalies.filter((it) => finding.exempt && it.checker === finding.checker);
+    const examples = allowed.flatMap(evidence).slice(0, ANOMALIES_SHOWN_MAX);
+    return [head(finding), ...evidence(finding), ...examples];
+  });
   return [...lines, result(findings, neverSeen)].join("\n");
 }
 
-function head({ checker, verdict, examined, violations, note }: Finding<unknown>): string {
+function head(finding: Finding<unknown>): string {
+  const { checker, verdict, examined, violations, note, exempt, anomalyCount = 0 } = finding;
   const counts = [`${examined} examined`];
+  if (exempt) counts.push(`${countText(anomalyCount)} found`);
   if (violations.length > 0) counts.push(`${violations.length} shown`);
   if (note !== undefined) counts.push(note);
-  return `${OPENINGS[verdict]} ${meaningOf(checker)} (${checker}): ${counts.join(", ")}`;
+  return `${exempt ? EXEMPT : OPENINGS[verdict]} ${meaningOf(checker)} (${checker}): ${counts.join(", ")}`;
 }
 
 function evidence({ violations }: Finding<unknown>): string[] {

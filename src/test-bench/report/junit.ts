@@ -1,8 +1,10 @@
+import { countText } from "../checker/exemptions.ts";
+import { meaningOf } from "../checker/meanings.ts";
 import { onOneLine, quoted } from "../checker/wording.ts";
 import { escapeMarkup } from "./markup.ts";
 import type { Report } from "./report.ts";
 
-interface TestCase {
+export interface TestCase {
   readonly name: string;
   readonly result: "passed" | "failure" | "error" | "skipped";
   readonly lines: readonly string[];
@@ -10,7 +12,8 @@ interface TestCase {
 
 /**
  * JUnit XML with one test case per checker. A violation is a failure. An undecided checker, and a
- * run that is incomplete or proves little, are errors, so that CI does not count them as passed.
+ * run that is incomplete or proves little, are errors, so that CI does not count them as passed. A checker that the
+ * settings exempt is skipped.
  */
 export function junitXml({ name, findings, incomplete, neverSeen = [] }: Report): string {
   const doubts = [
@@ -19,6 +22,10 @@ export function junitXml({ name, findings, incomplete, neverSeen = [] }: Report)
   ];
   const cases = findings.map(testCase);
   if (doubts.length > 0) cases.push({ name: "run", result: "error", lines: doubts });
+  return suiteXml(name, cases);
+}
+
+export function suiteXml(name: string, cases: readonly TestCase[]): string {
   const count = (result: TestCase["result"]): number =>
     cases.filter((it) => it.result === result).length;
   const totals = `tests="${cases.length}" failures="${count("failure")}" errors="${count("error")}"`;
@@ -37,6 +44,8 @@ function testCase({
   verdict,
   examined,
   violations,
+  exempt,
+  anomalyCount = 0,
 }: Report["findings"][number]): TestCase {
   if (verdict === "false") {
     const lines = violations.map(({ key, sentence }) => `key ${quoted(key)}: ${sentence}`);
@@ -44,6 +53,10 @@ function testCase({
   }
   if (verdict === "unknown")
     return { name, result: "error", lines: ["The checker could not decide."] };
+  if (exempt) {
+    const line = `The settings allow ${meaningOf(name.replace(/^.*: /s, ""))}: ${countText(anomalyCount)} found, ${examined} examined.`;
+    return { name, result: "skipped", lines: [line] };
+  }
   if (examined === 0) return { name, result: "skipped", lines: ["The checker examined nothing."] };
   return { name, result: "passed", lines: [] };
 }

@@ -1,6 +1,7 @@
-import { VIOLATIONS_MAX } from "../checker/evidence.ts";
+import { countText, violationCount } from "../checker/exemptions.ts";
 import type { Finding } from "../checker/history.ts";
 import { evidence, instantText } from "./evidence.ts";
+import { LATENCY_STYLE, latencyCharts } from "./latency-chart.ts";
 import { htmlPage, escapeMarkup, paragraph, table } from "./markup.ts";
 import { clearestFirst, meaningOf } from "../checker/meanings.ts";
 import { COUNTS_HEAD, countsRows } from "./operation-counts.ts";
@@ -23,9 +24,9 @@ h4{margin:1rem 0 -.6rem}h3{font-size:1.1rem;margin:1.8rem 0 0}pre{white-space:pr
 .summary{border-left:4px solid #d98c12;background:#fdf3e1;padding:.1rem .8rem}.summary ul{margin-top:-.5rem}
 .summary.passed{border-color:#2e7d32;background:#edf7ed}.summary.violated{border-color:#c0202a;background:#fdeeee}
 .counts{overflow-x:auto}.counts td{overflow-wrap:normal}.counts tr>:nth-child(2){text-align:right}.counts tr>:last-child{text-align:left}
-.verdicts td:first-child{min-width:9rem}.verdicts td:last-child{text-align:left;min-width:8rem}.verdicts td:empty{min-width:0}.verdicts{overflow-x:auto}${TIMELINE_STYLE}</style>`;
+.verdicts td:first-child{min-width:9rem}.verdicts td:last-child{text-align:left;min-width:8rem}.verdicts td:empty{min-width:0}.verdicts{overflow-x:auto}${TIMELINE_STYLE}${LATENCY_STYLE}</style>`;
 
-/** report.html: a summary, the evidence for each violated guarantee, the verdicts, and the faults. */
+/** report.html: a summary, the latencies, the evidence for each violated guarantee, the verdicts, and the faults. */
 export function reportPage(report: Report): string {
   const { name, command, commit, findings, anomalies = [], warnings = [], incomplete } = report;
   const { ok, fail, info } = countsOf(report.history);
@@ -44,6 +45,7 @@ export function reportPage(report: Report): string {
     paragraph(commit === undefined ? counts : `${counts} Commit ${commit}.`),
     `<div class="counts">${table(COUNTS_HEAD, countsRows(report.history))}</div>`,
     `<pre>${escapeMarkup(command)}</pre>`,
+    ...section("Latency", report.untimed === true ? [] : latencyCharts(report)),
     ...section(
       "Violations",
       violated.map((finding) => violations(finding, report)),
@@ -70,8 +72,8 @@ function summary(
   const verdict = verdictOf(report);
   const list = (items: readonly string[]): string =>
     items.length === 0 ? "" : `<ul>${items.map((it) => `<li>${it}</li>`).join("")}</ul>`;
-  const link = ({ checker, violations: { length } }: Finding): string =>
-    `<a href="#${escapeMarkup(checker)}">${escapeMarkup(meaningOf(checker))}</a> (${length}${length < VIOLATIONS_MAX ? "" : " or more"})`;
+  const link = (it: Finding): string =>
+    `<a href="#${escapeMarkup(it.checker)}">${escapeMarkup(meaningOf(it.checker))}</a> (${countText(violationCount(it))})`;
   return [
     `<div class="summary ${WORDS[verdict]}"><p><strong>${HEADLINES[verdict]}</strong></p>`,
     list(violated.map(link)),
@@ -83,10 +85,13 @@ function summary(
 }
 
 function verdicts(findings: readonly Finding[]): string {
-  const rows = findings.map(({ checker, verdict, examined, note = "" }) => {
-    const word = verdict === "true" && examined === 0 ? "examined nothing" : WORDS[verdict];
-    return [meaningOf(checker), checker, word, String(examined), note];
-  });
+  const rows = findings.map(
+    ({ checker, verdict, examined, note = "", exempt, anomalyCount = 0 }) => {
+      const plain = verdict === "true" && examined === 0 ? "examined nothing" : WORDS[verdict];
+      const word = exempt ? `exempt: ${countText(anomalyCount)} found` : plain;
+      return [meaningOf(checker), checker, word, String(examined), note];
+    },
+  );
   return `<div class="verdicts">${table(["looks for", "checker", "verdict", "examined", ""], rows)}</div>`;
 }
 

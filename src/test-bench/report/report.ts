@@ -1,7 +1,13 @@
 import { checkAll, passed } from "../checker/check-all.ts";
 import { checkersFor } from "../checker/checkers-for.ts";
 import { asIfStrict } from "../checker/collections/as-if-strict.ts";
-import { allOperations, type Finding, type History, type Verdict } from "../checker/history.ts";
+import {
+  allOperations,
+  type Checker,
+  type Finding,
+  type History,
+  type Verdict,
+} from "../checker/history.ts";
 
 /** A fault, in nanoseconds on the clock of the history. */
 export interface ReportedFault {
@@ -68,7 +74,9 @@ export function countsOf(history: History): Counts {
 }
 
 /** What majority quorums would have prevented, whether or not the requests asked for them. */
-export function anomaliesOf(history: History): readonly Finding[] {
-  const strict = asIfStrict(history);
-  return checkAll(strict, checkersFor(strict)).filter(({ verdict }) => verdict !== "true");
+export function anomaliesOf(
+  history: History,
+  checkers: readonly Checker[] = checkersFor(history),
+): readonly Finding[] {
+  return checkAll(asIfStrict(history), checkers).filter(({ verdict }) => verdict !== "true");
 }

@@ -304,6 +304,7 @@ describe("kv check flags", () => {
         { operation: "get", ok: 1, fail: 0, info: 0, errors: {} },
         { operation: "put", ok: 2, fail: 0, info: 0, errors: {} },
       ],
+      anomalies: [],
       neverSeen: [],
       warnings: [],
       findings: [
@@ -540,5 +541,42 @@ describe.each(["--junit", "--report", "--edn"])("kv check %s FILE", (flag) => {
     expect(await runCheck(STALE_READ, flag, writeLines("output", [edn("1")]))).toMatchObject({
       exitCode: 2,
     });
+  });
+});
+
+describe("a checker that the settings exempt", () => {
+  const weak = { r: 1, w: 1 };
+  const writes = [put("a", 0, 1, weak), put("b", 2, 3, weak)];
+  const reads = (version: string) =>
+    Array.from({ length: 25 }, (_, at) => get(version, 4 + 2 * at, 5 + 2 * at, weak));
+
+  test("counts all its anomalies in the text, the JSON, the JUnit XML and the report, and still passes", async () => {
+    const stale = history([...writes, ...reads("a")]);
+    const [junit, report] = [join(folder, "exempt.xml"), join(folder, "exempt.html")];
+    const { exitCode, stdout } = await runCheck(stale, "--junit", junit, "--report", report);
+    expect(exitCode).toBe(0);
+    expect(stdout).toMatch(
+      /^exempt +the settings allow stale reads \(regular\): 25 examined, 25 found\n  key .* is stale/m,
+    );
+    expect(stdout).not.toContain("no stale reads");
+    expect(readFileSync(junit, "utf8")).toContain(
+      '<skipped message="The settings allow stale reads: 25 found',
+    );
+    expect(readFileSync(report, "utf8")).toContain("<td>regular</td><td>exempt: 25 found</td>");
+    expect(
+      JSON.parse((await runCheck(stale, "-o", "json", "--checkers", "regular")).stdout),
+    ).toMatchObject({
+      passed: true,
+      findings: [{ verdict: "true", violations: [], exempt: true, anomalyCount: 25 }],
+      anomalies: [{ checker: "regular", omitted: 5 }],
+    });
+  });
+
+  test("says so even if it found nothing, unless the quorums overlap", async () => {
+    const { stdout } = await runCheck(history([...writes, ...reads("b")]));
+    expect(stdout).toMatch(/^exempt .*\(regular\): 25 examined, 0 found$/m);
+    const overlapping = await runCheck(history([put("b", 2, 3, { r: 1, w: 3 }), ...reads("b")]));
+    expect(overlapping.stdout).toMatch(/^ok +no stale reads/m);
+    expect(overlapping.stdout).toMatch(/^exempt .*\(monotonic-reads\)/m);
   });
 });

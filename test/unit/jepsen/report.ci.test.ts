@@ -34,6 +34,23 @@ describe("the report of a fault-injection run", () => {
     ]);
   });
 
+  test("draws the latencies on a logarithmic axis, in front of the faults", () => {
+    // The gets take 1 ms and 100 ms. The put has no response.
+    const operations = [
+      get(undefined, 0, 1e6),
+      get(undefined, 10 * SECOND, 10.1 * SECOND),
+      put("a", 5 * SECOND, undefined),
+    ];
+    const page = reportPage(checkRunFiles({ operations, faults: [PARTITION] }));
+    const [ofGets = "", ofPuts = ""] = page.match(/<svg class="latency".*?<\/svg>/g) ?? [];
+    // The plot spans x = 56 to 946 for 10 s, and y = 172 to 22 for 1 ms to 1 s.
+    expect(ofGets).toContain('d="M56 172h0M946 72h0"');
+    expect(ofPuts).toContain('d="M502 22h0"');
+    expect(ofGets).toContain(
+      '<rect x="323.0" y="22" width="267.0" height="150"><title>partition n1 | n2 n3',
+    );
+  });
+
   test(`draws ${FIGURES_PER_CHECKER_MAX} of 5 violations of a checker and says where the others are`, () => {
     const operations = [...WRITES, ...[5, 6, 7, 8, 9].map(staleRead)];
     const page = reportPage(checkRunFiles({ operations }));

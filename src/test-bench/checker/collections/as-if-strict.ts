@@ -15,6 +15,15 @@ export function asIfStrict(history: History): History {
   };
 }
 
+/** Whether `asIfStrict` would change the settings of any request. */
+export function hasWeakSettings({ operations, collections = [] }: History): boolean {
+  const isWeak = ({ n, r, w }: CollectionSizes): boolean => Math.min(r, w) <= n / 2;
+  return (
+    operations.some((it) => isWeak(it) || it.durability === "async") ||
+    collections.some(({ sizes }) => sizes !== undefined && isWeak(sizes))
+  );
+}
+
 function strict(operation: Operation): Operation {
   return { ...operation, ...strictSizes(operation), durability: "sync" };
 }
