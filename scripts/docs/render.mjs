@@ -165,8 +165,10 @@ function sectionsOf(command, known) {
       .description()
       .replaceAll("<", "&lt;")
       .replaceAll(/(^ {2}.*\n?)+/gm, (lines) => `\n${lines.replaceAll(/^/gm, "  ").trimEnd()}\n\n`),
-    // The examples of a group repeat those of its commands.
-    ...(command.commands.length === 0 ? examplesOf(command, title) : []),
+    // The examples of a group repeat those of its commands. `kv dev` is also a command itself.
+    ...(command.commands.length === 0 || command.name() === "dev"
+      ? examplesOf(command, title)
+      : []),
     ...(rows.length > 0 ? [table(["option", "meaning"], rows)] : []),
     ...references,
     ...(sharedFlags.length > 0

@@ -41,6 +41,7 @@ import { AppliedFiles, type WatchedFilesModules } from "./io/files/watched-files
 import { closeInheritedDatabaseFiles, connectionsWithin } from "./io/files/open-files.ts";
 import { HttpMirrorLink } from "./io/mirror/http-mirror-link.ts";
 import { openSecret } from "./io/files/open-secret.ts";
+import { linkCutsOf, untilReconnected } from "./io/peer/link-cuts.ts";
 import { redialledWithinMs } from "./io/peer/peer-link.ts";
 import { PeerTransport } from "./io/peer/peer-transport.ts";
 import { processView } from "./io/process-view.ts";
@@ -454,6 +455,8 @@ async function openApi(
       "the open-file limit reduces the maximum number of client connections: raise `ulimit -n`",
     );
   }
+  // The route that heals a network responds only when the nodes have reconnected.
+  dev.watchNetwork(() => untilReconnected(dev, view));
   return HttpApi.open(
     { ...config, address: config.listen, clientConnectionsMax },
     {
@@ -554,6 +557,7 @@ async function openMember(
       mirrorLink: resources.mirrorLink,
       secret: resources.secret,
       onStorageError,
+      isRepairPaused: () => !resources.dev.network.repair,
     });
     resources.gate?.attach(node);
     // Opening has checked the cluster and node id that are stored in the database. Record them in a file too, so that a
@@ -617,8 +621,9 @@ async function readyForClients(node: ServedNode, stopping?: AbortSignal): Promis
 function transportOf(
   config: Config,
   { clock, rng }: { readonly clock: Clock; readonly rng: Rng },
-  { backlog, secret, telemetry, certificates, gate }: ProcessResources,
+  { backlog, dev, secret, telemetry, certificates, gate }: ProcessResources,
 ): Transport {
+  const cuts = dev === NO_DEV ? undefined : linkCutsOf(dev, config.id);
   const transport = new PeerTransport(
     {
       ...config,
@@ -626,7 +631,7 @@ function transportOf(
       address: config.role === "member" ? config.peerListen : undefined,
       payloadBytesMax: payloadBytesMax(MERGED_SIBLINGS_BYTES_MAX),
     },
-    { backlog, clock, rng, telemetry, certificates, gate },
+    { backlog, clock, cuts, rng, telemetry, certificates, gate },
   );
   telemetry.onScrape(() => transport.showState());
   return transport;

@@ -1,3 +1,5 @@
+import { HEALED, type DevNetwork, type NetworkChange } from "../core/membership/dev-network.ts";
+
 export const DEV_ACTIONS = ["kill", "pause", "resume", "start"] as const;
 export type DevAction = (typeof DEV_ACTIONS)[number];
 
@@ -20,10 +22,22 @@ export interface DevNodes {
    * @throws KvError `dev-failed`
    */
   act(node: string, action: DevAction): Promise<() => void>;
+  readonly network: DevNetwork;
+  /**
+   * Resolves when every running node has applied the change, and the restored links have reconnected.
+   *
+   * @throws KvError `dev-failed`
+   */
+  changeNetwork(change: NetworkChange): Promise<void>;
+  /** Calls the listener after each change of `network`. The change is complete when the listener has resolved. */
+  watchNetwork(listener: () => Promise<void> | void): void;
 }
 
 /** For a node that was not started by `kv dev`. */
 export const NO_DEV: DevNodes = {
   all: undefined,
   act: () => Promise.reject(new Error("kv dev does not run this node")),
+  network: HEALED,
+  changeNetwork: () => Promise.reject(new Error("kv dev does not run this node")),
+  watchNetwork: () => undefined,
 };

@@ -85,7 +85,10 @@ function checked(options: RunOptions): RunOptions {
   // They run outside the namespaces, where the members' host names do not resolve.
   if (options.coordinators !== undefined && options.faults.includes("silent-dns"))
     throw new Error("silent-dns cannot be combined with --coordinators");
-  return options;
+  if (WORKLOADS.get(workload)?.retries !== true) return options;
+  if (options.through === "nginx")
+    throw new Error(`the workload ${workload} tests the client, so it cannot go --through nginx`);
+  return { ...options, through: "client" };
 }
 
 const program = new Command("jepsen");

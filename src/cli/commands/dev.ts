@@ -3,7 +3,7 @@ import { InvalidArgumentError, Option } from "commander";
 import { variableOf } from "../../core/config/config.ts";
 import { parseWorkers, WORKERS_MAX } from "../../core/config/workers.ts";
 import { DEV_DIRECTORY_DEFAULT } from "../dev/dev-directory.ts";
-import { PEER_PORT_OFFSET } from "../dev/dev-node.ts";
+import { NODES_MAX, PEER_PORT_OFFSET } from "../dev/dev-node.ts";
 import {
   PORT_MAX,
   SITE_PORT_OFFSET,
@@ -19,21 +19,19 @@ import type { Output } from "../output/output.ts";
 import type { KvCommand } from "../kv-command.ts";
 import { GENERATORS } from "../proxy/programs.ts";
 import type { Shell } from "../shell.ts";
-
-/** Fewer than the distance between the two port ranges, and about as many as one machine can run. */
-const NODES_MAX = 50;
+import { addDevFaults } from "./dev-faults.ts";
 
 interface DevFlags extends SiteOptions {
   readonly sites: number;
 }
 
 export function addDev(program: KvCommand, shell: Shell): void {
-  program
+  const dev = program
     .command("dev")
     .summary("run a cluster on this machine")
     .description(
       "Runs a cluster of separate processes on this machine, until Ctrl-C or until none is left. Its console, " +
-        "whose address it prints, can kill, pause and start nodes. A node that dies is reported but not " +
+        "whose address it prints, and the commands below kill, pause, start and partition nodes. A node that dies is reported but not " +
         "restarted. The data stays in --data, and the next run uses it again. " +
         `Client ports start at --port, peer ports ${PEER_PORT_OFFSET} above it; all listen on loopback only. ` +
         "With the default --data and --port, other commands in this directory use all its nodes as their default endpoints.",
@@ -89,6 +87,7 @@ export function addDev(program: KvCommand, shell: Shell): void {
       "kv dev --port 0 --data /tmp/test -o jsonl  # on free ports; that line has the URLs",
     )
     .run((output, flags: DevFlags) => runSites(flags, output, shell));
+  addDevFaults(dev);
 }
 
 async function runSites(flags: DevFlags, output: Output, shell: Shell): Promise<number> {

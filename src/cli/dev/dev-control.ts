@@ -1,8 +1,15 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../../core/errors.ts";
+import { changedNetwork, type DevNetwork } from "../../core/membership/dev-network.ts";
 import type { DevAction, DevNodeView } from "../../ports/dev-nodes.ts";
 import { startedByHand } from "./dev-node.ts";
-import { START_NOTICED_MS, type DevRequest, type FromNode } from "./messages.ts";
+import {
+  START_NOTICED_MS,
+  type DevRequest,
+  type FromNode,
+  type NetworkRequest,
+} from "./messages.ts";
+import { NetworkControl } from "./network-control.ts";
 import type { Ending, NodeProcess } from "./node-process.ts";
 import { occupiedOf } from "./occupied.ts";
 import { notifyAll, type SupervisedNode } from "./supervised-node.ts";
@@ -21,16 +28,18 @@ const GOALS: Readonly<Record<DevAction, DevNodeView["state"]>> = {
   start: "running",
 };
 
-/** A change in a node's state. */
+/** A change in a node's state, or of the network. */
 export type DevEvent =
   | { readonly kind: "ended"; readonly node: SupervisedNode; readonly ending: Ending }
-  /** Requested through a console. */
+  | { readonly kind: "network"; readonly network: DevNetwork; readonly ids: readonly string[] }
+  /** Requested through a node: by a console, a command or a test. */
   | { readonly kind: DevAction; readonly node: SupervisedNode };
 
 /** Carries out the consoles' control requests, and sends every node the state of all nodes. */
 export class DevControl {
   readonly #nodes: readonly SupervisedNode[];
   readonly #report: (event: DevEvent) => Promise<void>;
+  readonly #network: NetworkControl;
   readonly #killed = new WeakSet<NodeProcess>();
   /** Processes whose exit has been reported. */
   readonly #over = new WeakSet<NodeProcess>();
@@ -44,6 +53,7 @@ export class DevControl {
   constructor(nodes: readonly SupervisedNode[], report: (event: DevEvent) => Promise<void>) {
     this.#nodes = nodes;
     this.#report = report;
+    this.#network = new NetworkControl(nodes);
   }
 
   /** Resolves when no node is left. */
@@ -79,30 +89,54 @@ export class DevControl {
 
   #onMessage(node: SupervisedNode, message: FromNode): void {
     if (message.kind === "answered") this.#onResponded(node.process, message.id);
-    else if (message.kind === "ask") void this.#serve(node, message);
+    else if (message.kind === "applied") this.#network.onApplied(node.process, message.version);
+    else if (message.kind !== "serving") void this.#serve(node, message);
   }
 
-  async #serve(from: SupervisedNode, request: DevRequest): Promise<void> {
+  async #serve(from: SupervisedNode, request: DevRequest | NetworkRequest): Promise<void> {
     const { process } = from;
-    const { id, action } = request;
+    const { id, expiresAt } = request;
     try {
-      const done = this.#queue.then(() => this.#act(from, request));
-      this.#queue = done.catch(() => undefined);
-      const node = await done;
-      if (action === "start") await waitUntilServing(node.process);
+      if (request.kind === "ask") {
+        const node = await this.#enqueue(expiresAt, () => this.#act(from, request));
+        if (request.action === "start") await waitUntilServing(node.process);
+      } else await this.#enqueue(expiresAt, () => this.#changeNetwork(request));
       process.send({ kind: "done", id });
     } catch (error) {
       process.send({ kind: "failed", id, why: messageOf(error) });
     }
   }
 
+  #enqueue<T>(expiresAt: number, action: () => Promise<T>): Promise<T> {
+    const done = this.#queue.then(() => {
+      if (this.#isClosed) throw new Error("kv dev is stopping");
+      if (Date.now() > expiresAt) throw new Error("the request has expired");
+      return action();
+    });
+    this.#queue = done.catch(() => undefined);
+    return done;
+  }
+
+  async #changeNetwork({ change }: NetworkRequest): Promise<void> {
+    const ids = this.#nodes.map(({ about }) => about.id);
+    const before = this.#network.network;
+    const network = changedNetwork(before, change, ids);
+    if (change.action !== "heal" && network.cuts.length === 0)
+      throw new Error(`this would cut no link between ${ids.join(", ")}`);
+    // A node that was started by hand would keep accepting its peers.
+    for (const node of this.#nodes) {
+      const isAffected = network.cuts.some(({ from, to }) => [from, to].includes(node.about.id));
+      const reason = isAffected ? await unsupervisedReason(node) : undefined;
+      if (reason !== undefined)
+        throw new Error(`${reason}, and start it with \`kv dev start ${node.about.id}\``);
+    }
+    await this.#network.set(network);
+    if (JSON.stringify(network) !== JSON.stringify(before))
+      this.#report({ kind: "network", network, ids }).catch(this.#fail);
+  }
+
   /** @throws Error with the reason why the action cannot be carried out */
-  async #act(
-    from: SupervisedNode,
-    { action, expiresAt, id, node }: DevRequest,
-  ): Promise<SupervisedNode> {
-    if (this.#isClosed) throw new Error("kv dev is stopping");
-    if (Date.now() > expiresAt) throw new Error("the request has expired");
+  async #act(from: SupervisedNode, { action, id, node }: DevRequest): Promise<SupervisedNode> {
     const target = this.#nodes.find(({ about }) => about.id === node);
     if (target === undefined) throw new Error(`there is no '${node}'`);
     const views = this.#nodes.map(({ view }) => view);
@@ -141,6 +175,7 @@ export class DevControl {
       const occupied = await occupiedOf([node.about]);
       if (occupied !== undefined) throw new Error(occupied);
       await node.startAgain();
+      this.#network.sendTo(node.process);
       this.#watch(node);
     } else node[action]();
   }
@@ -154,7 +189,7 @@ async function unsupervisedReason({ about, state }: SupervisedNode): Promise<str
 }
 
 /** Waits until the node serves, at most START_NOTICED_MS. @throws Error if it exits first */
-async function waitUntilServing(process: NodeProcess): Promise<void> {
+export async function waitUntilServing(process: NodeProcess): Promise<void> {
   const ended = process.ended.then(async (ending) => {
     const lines = await process.lastLines();
     const why = lines.findLast((line) => line.startsWith(ERROR)) ?? "";

@@ -6,6 +6,8 @@ import type { DevDirectory, DevIdentity } from "./dev-directory.ts";
 import { commandOf } from "./process-command.ts";
 
 export const PEER_PORT_OFFSET = 100;
+/** Fewer than the distance between the two port ranges, and about as many as one machine can run. */
+export const NODES_MAX = 50;
 export const HOST = "127.0.0.1";
 
 /** One node of a `kv dev` cluster: where it listens and which files are its own. */

@@ -1,7 +1,14 @@
 import process from "node:process";
 import { KvError } from "../../core/errors.ts";
+import { HEALED, type DevNetwork, type NetworkChange } from "../../core/membership/dev-network.ts";
 import type { DevAction, DevNodes, DevNodeView } from "../../ports/dev-nodes.ts";
-import { isToNode, START_NOTICED_MS, type FromNode, type ToNode } from "./messages.ts";
+import {
+  APPLY_TIMEOUT_MS,
+  isToNode,
+  START_NOTICED_MS,
+  type FromNode,
+  type ToNode,
+} from "./messages.ts";
 
 const TIMEOUT_MS = 5_000;
 
@@ -13,6 +20,8 @@ export class DevParent implements DevNodes {
   #all: readonly DevNodeView[] | undefined;
   /** Callbacks of pending requests, by id. They receive undefined on success. */
   readonly #waiting = new Map<number, (failure: KvError | undefined) => void>();
+  readonly #networkListeners: (() => Promise<void> | void)[] = [];
+  #network = HEALED;
   #count = 0;
   #isServing = false;
 
@@ -34,6 +43,29 @@ export class DevParent implements DevNodes {
 
   async act(node: string, action: DevAction): Promise<() => void> {
     const timeoutMs = TIMEOUT_MS + (action === "start" ? START_NOTICED_MS : 0);
+    const id = await this.#request(timeoutMs, (it) => ({ ...it, kind: "ask", node, action }));
+    return () => this.#send({ kind: "answered", id });
+  }
+
+  get network(): DevNetwork {
+    return this.#network;
+  }
+
+  async changeNetwork(change: NetworkChange): Promise<void> {
+    // A heal that pauses repair takes two steps.
+    const timeoutMs = TIMEOUT_MS + 2 * APPLY_TIMEOUT_MS;
+    await this.#request(timeoutMs, (it) => ({ ...it, kind: "change-network", change }));
+  }
+
+  watchNetwork(listener: () => Promise<void> | void): void {
+    this.#networkListeners.push(listener);
+  }
+
+  /** @returns the id of the request @throws KvError `dev-failed` */
+  async #request(
+    timeoutMs: number,
+    messageOf: (request: { id: number; expiresAt: number }) => FromNode,
+  ): Promise<number> {
     this.#count += 1;
     const id = this.#count;
     const failure = await new Promise<KvError | undefined>((resolve) => {
@@ -43,11 +75,11 @@ export class DevParent implements DevNodes {
         clearTimeout(timer);
         resolve(result);
       });
-      this.#send({ kind: "ask", id, node, action, expiresAt: Date.now() + timeoutMs });
+      this.#send(messageOf({ id, expiresAt: Date.now() + timeoutMs }));
     });
     this.#waiting.delete(id);
     if (failure !== undefined) throw failure;
-    return () => this.#send({ kind: "answered", id });
+    return id;
   }
 
   /** Marks the node as serving. `kv dev` is notified once the node list has arrived too, which the console needs. */
@@ -57,6 +89,12 @@ export class DevParent implements DevNodes {
   }
 
   #onMessage(message: ToNode): void {
+    if (message.kind === "network") {
+      this.#network = message.network;
+      const applied = Promise.all(this.#networkListeners.map(async (listener) => listener()));
+      void applied.then(() => this.#send({ kind: "applied", version: message.version }));
+      return;
+    }
     if (message.kind === "nodes") {
       const isFirst = this.#all === undefined;
       this.#all = message.nodes;

@@ -1,7 +1,9 @@
 import { dirname, join } from "node:path";
 import process from "node:process";
+import { devNetworkText } from "../../core/membership/dev-network.ts";
 import type { Output } from "../output/output.ts";
 import { shellWord, typedPath } from "../output/quoting.ts";
+import { ENDPOINTS_DEFAULT } from "../settings/table.ts";
 import type { DevCluster } from "./dev-cluster.ts";
 import type { DevEvent } from "./dev-control.ts";
 import type { DevDirectory, DevIdentity } from "./dev-directory.ts";
@@ -25,10 +27,22 @@ export function welcome(
   const [first] = all;
   const last = all.findLast(({ member }) => member !== undefined);
   if (first === undefined || last === undefined) return "";
+  const dev = `${launcher(mainFile)} dev`;
+  const at = first.url === ENDPOINTS_DEFAULT ? "" : ` -e ${first.url}`;
+  // A cluster of one node ends with it.
+  const faults = [
+    `Kill a node and watch: kill -9 $(cat ${shellWord(typedPath(last.pidFile, process.cwd()))})`,
+    `Start it again:        ${dev} start ${last.id}${at}`,
+    `Partition the network: ${dev} isolate ${last.id}${at}`,
+    `Heal it:               ${dev} heal${at}`,
+  ];
   const key = "/v1/kv/default/greeting";
   return [
     ...(hasConsole
-      ? [`Open ${first.url}/ in a browser: store keys, kill nodes, and see what happens.`, ""]
+      ? [
+          `Open ${first.url}/ in a browser: store keys, kill or isolate nodes, and see what happens.`,
+          "",
+        ]
       : []),
     `Cluster ${identity.clusterId} is ready, its data is in ${directory.path}`,
     ...processLines(nodes, proxy),
@@ -39,8 +53,7 @@ export function welcome(
     `  curl -w '\\n' ${last.url}${key}`,
     `  ${launcher(mainFile)} status -e ${all.map(({ url }) => url).join(",")}`,
     "",
-    `Kill a node and watch: kill -9 $(cat ${shellWord(typedPath(last.pidFile, process.cwd()))})`,
-    `Start it again:        ${serveCommand(last, mainFile)}`,
+    ...(first === last ? [] : faults),
     "Ctrl-C stops all nodes.",
     "",
   ].join("\n");
@@ -112,24 +125,28 @@ export async function report(
     site,
   }: { readonly mainFile: string; readonly output: Output; readonly site?: string | undefined },
 ): Promise<void> {
+  if (event.kind === "network") {
+    const which = site === undefined ? "network" : `network of site ${site}`;
+    return output.note(`${which}: ${devNetworkText(event.network, event.ids)}`);
+  }
   const { about, process: own } = event.node;
   const id = site === undefined ? about.id : `${about.id} of site ${site}`;
-  const again = `from another terminal: ${serveCommand(about, mainFile)}`;
+  const again = `start it again in the console, or from another terminal: ${serveCommand(about, mainFile)}`;
   switch (event.kind) {
     case "ended": {
       const lines = await own.lastLines();
       const logTail = lines.length === 0 ? [] : ["its log ends with:", ...lines];
-      const message = [`${id} ${event.ending}`, ...logTail, `start it again ${again}`];
+      const message = [`${id} ${event.ending}`, ...logTail, again];
       return output.warn(message.join("\n  "));
     }
     case "kill":
-      return output.warn(`${id} was killed in the console\n  start it again there, or ${again}`);
+      return output.warn(`${id} was killed on request\n  ${again}`);
     case "pause":
-      return output.note(`${id} was paused in the console`);
+      return output.note(`${id} was paused on request`);
     case "resume":
-      return output.note(`${id} was resumed in the console`);
+      return output.note(`${id} was resumed on request`);
     case "start":
-      return output.note(`${id} was started in the console, as process ${own.pid}`);
+      return output.note(`${id} was started on request, as process ${own.pid}`);
   }
 }
 

@@ -27,6 +27,10 @@ export function ineffectiveFlags(command: Command, env: Env): string | undefined
   const path = names.toReversed().slice(1).join(" ");
   const typed = (flags: readonly string[]): string => typedFlags(command, flags);
   const isOfFile = OF_FILES.includes(path) || usersFileOf(command, env) !== undefined;
+  if (group === "dev") {
+    const ineffective = typed(["profile", ...FOR_TLS]);
+    return ineffective === "" ? undefined : `${ineffective} has no effect on \`kv ${path}\``;
+  }
   if (names.some((one) => WITHOUT_NODES.has(one)) || isOfFile) {
     const ineffective = typed(CONNECTION);
     if (ineffective === "") return undefined;

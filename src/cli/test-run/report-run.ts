@@ -7,6 +7,7 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import type { Output } from "../output/output.ts";
 import { onOneLine, quoted } from "../../test-bench/checker/wording.ts";
+import { countText, violationCount } from "../../test-bench/checker/exemptions.ts";
 import { clearestFirst, meaningOf } from "../../test-bench/checker/meanings.ts";
 import { countsLines } from "../../test-bench/report/operation-counts.ts";
 import { countsOf, doubtsOf, verdictOf, type Report } from "../../test-bench/report/report.ts";
@@ -48,7 +49,7 @@ export async function reportAgain(folder: string, options: ReportOptions): Promi
   const run = fromFiles(folder, () => readRun(folder));
   const reported = reportRun(folder, run, junit);
   await reported.print(output);
-  if (run.ending === undefined) {
+  if (run.ending === undefined && run.removal !== "") {
     if (run.heal !== undefined) await output.warn(`a fault may be active. To heal: ${run.heal}`);
     await output.warn(`${run.namespace} may still exist. To remove it: ${run.removal}`);
   }
@@ -69,9 +70,11 @@ function verdictText(report: Report): string {
   const { ok, fail, info } = countsOf(report.history);
   const verdict = verdictOf(report);
   const allowed = verdict === "false" ? [] : described(anomalies, faults);
+  const exempt = findings.filter((it) => it.exempt).map(({ checker }) => checker);
+  const unseen = exempt.filter((checker) => !anomalies.some((it) => it.checker === checker));
   const injected = faults.length === 1 ? "1 fault" : `${faults.length || "no"} faults`;
   const headlines = {
-    true: `PASSED: every guarantee ${allowed.length > 0 ? "of these settings " : ""}held.`,
+    true: `PASSED: every guarantee ${exempt.length > 0 ? "of these settings " : ""}held.`,
     false: "FAILED: the test found",
     unknown: "UNDECIDED: no violation was found, but the test is not conclusive.",
   };
@@ -87,6 +90,9 @@ function verdictText(report: Report): string {
           "These quorums allow anomalies (--as-if-strict fails on them). The test found",
           ...allowed,
         ]),
+    ...(unseen.length === 0
+      ? []
+      : [`These quorums exempt ${unseen.join(", ")}, which found nothing.`]),
     ...doubtsOf(report),
     ...warnings.map((text) => `Warning: ${text}.`),
     ...(verdict === "unknown" ? firstErrors : []).map(([code, message]) =>
@@ -97,7 +103,8 @@ function verdictText(report: Report): string {
 
 /** A line for each violated checker, with an example that happened during a fault if there is one. */
 function described(findings: readonly Finding[], faults: Report["faults"]): readonly string[] {
-  return clearestFirst(findings).flatMap(({ checker, violations }) => {
+  return clearestFirst(findings).flatMap((finding) => {
+    const { checker, violations } = finding;
     const examples = violations.map(({ key, operations }) => {
       const at = operations.reduce((latest, { call }) => Math.max(latest, call), 0);
       const fault = faults.find(({ begin, end }) => begin <= at && at <= (end ?? Infinity));
@@ -108,6 +115,8 @@ function described(findings: readonly Finding[], faults: Report["faults"]): read
     const { key, at, fault } = example;
     const during = fault === undefined ? "" : `, during ${fault.fault} ${fault.what}`;
     const where = `${quoted(key)} at ${(at / 1e9).toFixed(1)} s${during}`;
-    return onOneLine(`  - ${meaningOf(checker)} (${checker}), e.g. ${where}`);
+    return onOneLine(
+      `  - ${meaningOf(checker)} (${checker}), e.g. ${where} (${countText(violationCount(finding))} in all)`,
+    );
   });
 }

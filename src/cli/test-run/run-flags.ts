@@ -1,4 +1,3 @@
-import type { TestFault } from "../../test-bench/nemesis/fault-actions.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
 
 export interface RunFlags extends GlobalFlags {
@@ -12,7 +11,11 @@ export interface RunFlags extends GlobalFlags {
   readonly clients: number;
   readonly seed: string;
   readonly nemesis?: string;
-  readonly faults?: readonly TestFault[];
+  /** The size of a temporary cluster to test instead of the endpoints. */
+  readonly nodes?: number;
+  /** The flags on the command line that select a cluster, separated by commas. */
+  readonly connectionFlags: string;
+  readonly faults?: readonly string[];
   readonly faultSeconds?: number;
   readonly asIfStrict?: boolean;
   readonly junit?: string;

@@ -1,5 +1,4 @@
-import { mkdirSync, writeFileSync } from "node:fs";
-import { dirname } from "node:path";
+import { mkdirSync } from "node:fs";
 import process from "node:process";
 import { KvError, messageOf } from "../../core/errors.ts";
 import type { Store } from "../../test-bench/workload/driver.ts";
@@ -8,9 +7,11 @@ import { runTest, timeoutMsOf, type TestEnding } from "../../test-bench/run/run-
 import { requireSupport } from "../../test-bench/workload/workloads.ts";
 import { CliError, EXIT, Interrupted } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
+import { withJunitFile } from "../nemesis/junit-file.ts";
+import { withTemporaryCluster } from "../nemesis/temporary-cluster.ts";
 import { withHealing } from "../nemesis/with-healing.ts";
 import type { Output, Terminal } from "../output/output.ts";
-import { planTest, type Plan } from "./plan.ts";
+import { checkFlags, planTest, type Plan } from "./plan.ts";
 import { reportRun, type Reported } from "./report-run.ts";
 import type { RunFlags } from "./run-flags.ts";
 
@@ -26,25 +27,40 @@ interface Outcome {
 
 /** `kv test run`. @returns the exit code */
 export async function testCluster(flags: RunFlags, modules: Terminal): Promise<number> {
-  const plan = await planTest(flags, modules.shell);
+  const { nodes } = flags;
+  const outcome = await withJunitFile({ file: flags.junit, suite: "kv test run" }, async () => {
+    checkFlags(flags);
+    if (nodes === undefined) return runPlan(await planTest(flags, modules.shell), flags, modules);
+    await modules.output.note(
+      `starting a temporary local cluster of ${nodes} node${nodes === 1 ? "" : "s"}`,
+    );
+    return withTemporaryCluster(nodes, modules.shell, async (cluster) => {
+      const plan = await planTest(flags, modules.shell, cluster);
+      const ran = await runPlan(plan, flags, modules);
+      await cluster.saveLogs(plan.options.folder);
+      return ran;
+    });
+  });
+  // Last, because a failure of stdout, such as a closed terminal, ends the process.
+  await outcome.reported.print(modules.output);
+  return exitCodeOf(outcome);
+}
+
+async function runPlan(plan: Plan, flags: RunFlags, modules: Terminal): Promise<Outcome> {
   // A driver that lacks an error listener throws when its node dies. That must not skip the report and the clean-up.
   const crashed = new AbortController();
   const onCrash = (error: unknown): void =>
     crashed.abort(new Error(`uncaught exception: ${messageOf(error)}`));
   const store = await openStore(plan, flags);
   process.on("uncaughtException", onCrash);
-  let outcome: Outcome;
   try {
-    prepare(plan, store, flags);
+    prepare(plan, store);
     await announce(plan, store, modules.output);
-    outcome = await runAndReport(plan, flags, { ...modules, store, crashed: crashed.signal });
+    return await runAndReport(plan, flags, { ...modules, store, crashed: crashed.signal });
   } finally {
     await cleanUp(plan, flags, { store, output: modules.output });
     process.off("uncaughtException", onCrash);
   }
-  // Last, because a failure of stdout, such as a closed terminal, ends the process.
-  await outcome.reported.print(modules.output);
-  return exitCodeOf(outcome);
 }
 
 function exitCodeOf({ reported: { verdict }, failure }: Outcome): number {
@@ -60,7 +76,7 @@ async function openStore(
   const target = {
     endpoints,
     namespace: run.namespace,
-    workload: flags.workload,
+    workload: options.workload.name,
     timeoutMs: timeoutMsOf(options.workload),
     options: Object.fromEntries(flags.driverOption ?? []),
   };
@@ -74,29 +90,22 @@ async function openStore(
 }
 
 /** Fails before the test rather than after it. */
-function prepare({ options, run }: Plan, store: Store, { junit }: RunFlags): void {
+function prepare({ options, run }: Plan, store: Store): void {
   try {
     requireSupport(options.workload, store);
   } catch (error) {
     throw new CliError(EXIT.usage, messageOf(error));
   }
-  let path = junit ?? "";
   try {
-    if (junit !== undefined) {
-      mkdirSync(dirname(junit), { recursive: true });
-      // Also, an earlier run's results must not pass for those of a run that is killed.
-      writeFileSync(junit, "");
-    }
-    path = options.folder;
-    mkdirSync(path, { recursive: true });
-    saveRun(path, run);
+    mkdirSync(options.folder, { recursive: true });
+    saveRun(options.folder, run);
   } catch (error) {
-    throw fileError("write", path, error);
+    throw fileError("write", options.folder, error);
   }
 }
 
 async function announce(plan: Plan, { bucket }: Store, output: Output): Promise<void> {
-  const { options, endpoints, run, nemesis } = plan;
+  const { options, endpoints, run, control } = plan;
   const where =
     bucket === undefined
       ? `under the prefix ${run.namespace}`
@@ -104,12 +113,12 @@ async function announce(plan: Plan, { bucket }: Store, output: Output): Promise<
   const through = endpoints.length === 1 ? "1 endpoint" : `${endpoints.length} endpoints`;
   await output.note(`${options.clients} clients, ${through}, ${options.seconds} s ${where}`);
   await output.note(`recording to ${options.folder}`);
-  if (nemesis === undefined)
-    await output.note("no faults will be injected: --nemesis is not given");
+  if (control === undefined)
+    await output.note("no faults will be injected: that needs --nemesis or --nodes");
 }
 
 async function runAndReport(
-  { options, nemesis, run }: Plan,
+  { options, control, nemesis, run }: Plan,
   { junit }: RunFlags,
   modules: Terminal & { readonly store: Store; readonly crashed: AbortSignal },
 ): Promise<Outcome> {
@@ -126,7 +135,7 @@ async function runAndReport(
     if (interruption.aborted) interrupt();
     interruption.addEventListener("abort", interrupt);
     const signal = AbortSignal.any([early.signal, crashed]);
-    ending = await runTest(options, { store, control: nemesis?.control, signal, onProgress });
+    ending = await runTest(options, { store, control, signal, onProgress });
   };
   try {
     await (nemesis === undefined ? test(shell.signal) : withHealing(nemesis, modules, test));
@@ -146,11 +155,12 @@ async function runAndReport(
 
 async function cleanUp(
   { run: { namespace, removal } }: Plan,
-  { keep = false }: RunFlags,
+  { keep = false, nodes }: RunFlags,
   { store, output }: { readonly store: Store; readonly output: Output },
 ): Promise<void> {
   try {
-    if (!keep) await withinSeconds(DRIVER_SECONDS_MAX, () => store.cleanUp());
+    if (!keep && nodes === undefined)
+      await withinSeconds(DRIVER_SECONDS_MAX, () => store.cleanUp());
   } catch (error) {
     await output.warn(
       `${namespace} was not removed (${messageOf(error)}). To remove it: ${removal}`,

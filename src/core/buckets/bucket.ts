@@ -2,7 +2,8 @@ import { KvError } from "../errors.ts";
 import { parseBucketName, type BucketName } from "../ids.ts";
 
 /** How versions of one key become one record; fixed when the bucket is created. */
-export type Mode = "lww" | "siblings" | "strong";
+export const MODES = ["lww", "siblings", "strong"] as const;
+export type Mode = (typeof MODES)[number];
 /**
  * What a write without a causal context does in a `siblings` bucket. `overwrite`: it supersedes the versions that exist
  * when it starts. `sibling`: it becomes another sibling. `refuse`: it is rejected.

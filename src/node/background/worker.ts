@@ -1,5 +1,7 @@
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 
+const HELD_POLL_MS = 200;
+
 export interface Job {
   /** One run. A long one checks `isStopped` between its steps. @returns the delay before the next, if not `everyMs` */
   readonly run: () => Promise<number | void>;
@@ -13,6 +15,8 @@ export interface Job {
   readonly onError?: (error: unknown) => void;
   /** The worker is stopped from the start. */
   readonly isDisabled?: boolean;
+  /** A run that is due waits while this is true. */
+  readonly isHeld?: (() => boolean) | undefined;
 }
 
 /** Runs a background job, periodically or on demand, and one run at a time. A class with one job extends it. */
@@ -96,8 +100,9 @@ export class Worker {
   }
 
   async #run(): Promise<void> {
-    const { everyMs = Infinity, onError, retryMs, run } = this.#job;
+    const { everyMs = Infinity, isHeld, onError, retryMs, run } = this.#job;
     this.#isRunning = true;
+    while (isHeld?.() === true && !this.#isStopped) await this.pause(HELD_POLL_MS);
     this.#nextAt = Infinity;
     this.resumedAt = this.clock.now();
     let delayMs = everyMs;

@@ -27,6 +27,8 @@ import type { MirrorLink } from "../../ports/mirrors.ts";
 
 /** What the process gives to either kind of node. */
 export interface CommonModules extends BaseModules, BacklogModules {
+  /** See `Environment.isRepairPaused`. */
+  readonly isRepairPaused?: (() => boolean) | undefined;
   /** Triggers rare code paths in simulations. Defaults to {@link NEVER}. */
   readonly buggify?: Buggify;
   /** Without it, every request to another cluster, for a mirrored bucket, fails. */
@@ -44,6 +46,8 @@ export interface CommonModules extends BaseModules, BacklogModules {
 export interface Environment extends BacklogModules, ClusterModules {
   readonly self: NodeId;
   readonly buggify: Buggify;
+  /** While true, hints and anti-entropy begin no round, except one that an operator requests. Only `kv dev` sets it. */
+  readonly isRepairPaused?: (() => boolean) | undefined;
   readonly mirrorLink: MirrorLink | undefined;
   readonly rng: Rng;
   readonly secret: ClusterSecret;
@@ -61,6 +65,7 @@ export function createEnvironment(self: NodeId, modules: CommonModules): Environ
     backlog: modules.backlog,
     buggify,
     clock,
+    isRepairPaused: modules.isRepairPaused,
     mirrorLink,
     rng,
     secret,

@@ -54,6 +54,8 @@ interface MaintenanceModules extends ClusterModules {
   readonly changes: ConfigChanges;
   readonly coordinator: Coordinator;
   readonly configManager: ConfigManager;
+  /** See `Environment.isRepairPaused`. */
+  readonly isRepairPaused: (() => boolean) | undefined;
   readonly ownAddress: string | undefined;
   readonly ownership: Ownership;
   readonly membership: Membership;
@@ -128,6 +130,7 @@ export class Maintenance {
       clock,
       clusterConfig,
       clientLoad,
+      isRepairPaused: modules.isRepairPaused,
       notifyBehind: (peer) => this.treeExchange.notifyBehind(peer),
       repair,
       replicas,
@@ -314,6 +317,7 @@ function createTreeExchange(
     clock,
     clusterConfig,
     isInSync: (partition) => ownership.resync.isInSync(partition),
+    isRepairPaused: modules.isRepairPaused,
     clientLoad: ownership.clientLoad,
     repair: repairOf(modules),
     replicas,

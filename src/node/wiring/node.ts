@@ -430,6 +430,7 @@ function createControlParts(
     coordinator: coordination.coordinator,
     clusterConfig,
     configManager,
+    isRepairPaused: parts.environment.isRepairPaused,
     ownership,
     membership,
     quotaCounter,

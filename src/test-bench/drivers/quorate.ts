@@ -4,7 +4,8 @@ import type { Mode } from "../../core/buckets/bucket.ts";
 import { startFlood, type StopFlood } from "../nemesis/flood.ts";
 import type { Driver, Store, Target } from "../workload/driver.ts";
 import { Etags } from "../workload/etags.ts";
-import { TEST_WORKLOADS } from "../workload/workloads.ts";
+import { WORKLOADS } from "../workload/workloads.ts";
+import { DisruptionWatch } from "./quorate-disruption.ts";
 import { quorateConnection, type Endpoint, type TestBucket } from "./quorate-connection.ts";
 
 const SIBLINGS = { blindWrites: "overwrite", siblingsMax: 32 } as const;
@@ -34,7 +35,7 @@ export function quorateDriver(options: QuorateOptions = {}): Driver {
 
 async function open(target: Target, { credentials, ...sizes }: QuorateOptions): Promise<Store> {
   const { endpoints: urls, namespace: name, timeoutMs } = target;
-  const { mode, retries } = TEST_WORKLOADS.get(target.workload) ?? {};
+  const { mode, retries } = WORKLOADS.get(target.workload) ?? {};
   if (mode === undefined) throw new Error(`there is no workload '${target.workload}'`);
   const admin = new KvClient({ ...credentials, ...ADMIN_LIMITS, endpoints: urls });
   const clients = [admin];
@@ -52,10 +53,12 @@ async function open(target: Target, { credentials, ...sizes }: QuorateOptions): 
     const retrying =
       retries && retryingEndpoint(new KvClient({ ...credentials, ...RETRYING, endpoints: urls }));
     if (retrying !== undefined) clients.push(retrying.client);
+    const watch = await DisruptionWatch.open(endpoints);
     const bucket = await createBucket(admin, { ...sizes, name, mode, timeoutMs });
     const store = storeOf(bucket, retrying === undefined ? endpoints : [retrying]);
     const flood = (): StopFlood => startFlood(urls, name, credentials);
-    return { ...store, flood, cleanUp: () => removeBucket(admin, name), close };
+    const isDisrupted = (nodes: readonly string[]): Promise<boolean> => watch.isDisrupted(nodes);
+    return { ...store, flood, isDisrupted, cleanUp: () => removeBucket(admin, name), close };
   } catch (error) {
     await close();
     throw error;
@@ -72,7 +75,7 @@ async function endpointsOf(
   urls: readonly string[],
   options: { readonly timeoutMs: number },
   connect: (url: string) => KvClient,
-): Promise<readonly Endpoint[]> {
+): Promise<readonly (Endpoint & { readonly url: string })[]> {
   const errors: unknown[] = [];
   const endpoints = await Promise.all(
     urls.map(async (url) => {
@@ -80,7 +83,7 @@ async function endpointsOf(
       const status = await client.admin
         .cluster(url, options)
         .catch((it: unknown) => void errors.push(it));
-      return { node: status?.node ?? url, client };
+      return { node: status?.node ?? url, client, url };
     }),
   );
   if (errors.length === urls.length) throw errors[0];

@@ -1,7 +1,6 @@
-export interface Link {
-  readonly from: string;
-  readonly to: string;
-}
+import type { Link } from "../../core/membership/dev-network.ts";
+
+export type { Link };
 
 /** What a link blocks: all packets, or only those that open a connection. */
 export type Cut = "everything" | "connects";

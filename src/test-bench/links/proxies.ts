@@ -73,6 +73,11 @@ export class Proxies implements Links, AsyncDisposable {
     this.#link(link).delayMs = ms;
   }
 
+  /** Whether the first node has a connection to the second open, or is opening one. */
+  isInUse(link: Link): boolean {
+    return this.#proxy(link).sockets.size > 0;
+  }
+
   heal(): void {
     for (const link of this.#links.values()) {
       link.cuts.clear();

@@ -2,7 +2,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../../core/errors.ts";
 import { commandActions } from "./command-actions.ts";
 import { devActions } from "./dev-actions.ts";
-import { INVERSES, NemesisError, type FaultActions, type FaultKind } from "./fault-actions.ts";
+import {
+  INVERSES,
+  NemesisError,
+  type FaultActions,
+  type FaultKind,
+  type Reach,
+} from "./fault-actions.ts";
 
 /** The value of `--nemesis` that selects `kv dev`. */
 export const DEV_NEMESIS = "dev";
@@ -10,11 +16,7 @@ const HEAL_ATTEMPTS = 3;
 const HEAL_BACKOFF_MS = 500;
 
 /** Injects faults into a running cluster, and remembers which of them must be undone. */
-export interface ClusterControl {
-  readonly nodes: readonly string[];
-  readonly faults: readonly FaultKind[];
-  /** The client URL of each node, if the nemesis knows them. */
-  readonly endpoints: readonly string[] | undefined;
+export interface ClusterControl extends Reach, Pick<FaultActions, "cut"> {
   /** A partition isolates the node from the other nodes, not from clients. @throws NemesisError */
   inject(fault: FaultKind, node: string): Promise<void>;
   /** Undoes everything injected or half injected; idempotent. @throws NemesisError naming what remains */
@@ -48,7 +50,7 @@ interface Injected {
 }
 
 export function clusterControl(actions: FaultActions): ClusterControl {
-  const { nodes, faults, endpoints } = actions;
+  const { nodes, faults, endpoints, defaultFaults, needsRunningNode, proxies, cut } = actions;
   /** Oldest first. */
   let active: readonly Injected[] = [];
   let isClosed = false;
@@ -79,17 +81,24 @@ export function clusterControl(actions: FaultActions): ClusterControl {
       await sleep(HEAL_BACKOFF_MS);
     }
   };
+  const inject = ({ fault, node }: Injected, action: () => Promise<void>): Promise<void> =>
+    enqueue(() => {
+      if (isClosed) throw new NemesisError(`no ${fault} of ${node}: the test is ending`);
+      // Before the action, which may fail after it has taken effect.
+      active = [...active, { fault, node }];
+      return action();
+    });
   return {
     nodes,
     faults,
     endpoints,
-    inject: (fault, node) =>
-      enqueue(() => {
-        if (isClosed) throw new NemesisError(`no ${fault} of ${node}: the test is ending`);
-        // Before the action, which may fail after it has taken effect.
-        active = [...active, { fault, node }];
-        return actions.perform(fault, node);
-      }),
+    defaultFaults,
+    needsRunningNode,
+    proxies,
+    inject: (fault, node) => inject({ fault, node }, () => actions.perform(fault, node)),
+    cut:
+      cut &&
+      ((links) => inject({ fault: "partition", node: links[0]?.from ?? "" }, () => cut(links))),
     healAll: () => enqueue(undoAll),
     close() {
       isClosed = true;

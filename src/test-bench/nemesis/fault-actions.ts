@@ -1,8 +1,9 @@
+import type { Link } from "../links/links.ts";
+import type { Proxies } from "../links/proxies.ts";
+
+/** What a nemesis can do to one node. */
 export const FAULT_KINDS = ["partition", "kill", "pause", "kill-worker"] as const;
 export type FaultKind = (typeof FAULT_KINDS)[number];
-/** `overload` comes from the driver instead of the nemesis, and only on request. */
-export const TEST_FAULTS = [...FAULT_KINDS, "overload"] as const;
-export type TestFault = (typeof TEST_FAULTS)[number];
 
 /** The action that undoes each fault. A node replaces its workers by itself. */
 export const INVERSES = {
@@ -13,12 +14,24 @@ export const INVERSES = {
 } as const;
 export type Action = FaultKind | NonNullable<(typeof INVERSES)[FaultKind]>;
 
-/** How faults reach one kind of cluster. */
-export interface FaultActions {
+/** What a nemesis can act on. */
+export interface Reach {
   readonly nodes: readonly string[];
   readonly faults: readonly FaultKind[];
   /** The client URL of each node, if the nemesis knows them. */
-  readonly endpoints?: readonly string[];
+  readonly endpoints?: readonly string[] | undefined;
+  /** Those of a test without `--faults`. Default: all. */
+  readonly defaultFaults?: readonly FaultKind[] | undefined;
+  /** The nemesis works through the nodes, so it cannot stop all of them. */
+  readonly needsRunningNode?: boolean | undefined;
+  /** Set if the links between the nodes pass through proxies of this process. */
+  readonly proxies?: Proxies | undefined;
+}
+
+/** How faults reach one kind of cluster. */
+export interface FaultActions extends Reach {
+  /** Cuts any links, until the next `heal`. undefined if the nemesis can only isolate a node. @throws NemesisError */
+  readonly cut?: ((links: readonly Link[]) => Promise<void>) | undefined;
   /** Ends within a time limit. An inverse also succeeds if its fault is not active. @throws NemesisError */
   perform(action: Action, node: string): Promise<void>;
 }

@@ -22,9 +22,15 @@ export const TIMING: Timing = {
   pairShare: 0.25,
 };
 
+/** How much longer a fault lasts while it does not show. A failure detector needs a moment, or more on a busy machine. */
+const SIGHTING_MS_MAX = 5_000;
+const SIGHTING_POLL_MS = 100;
+
 interface Described extends Pick<FaultSpan, "witness"> {
   /** What was done to which nodes. */
   readonly what: string;
+  /** Whether the fault shows now. undefined if there is no way to tell. */
+  readonly isVisible?: (() => Promise<boolean> | boolean) | undefined;
 }
 
 interface ScheduledFault<Active> {
@@ -45,6 +51,8 @@ export interface SchedulerModules {
   readonly recorder: Pick<Recorder, "now">;
   /** The run's folder. Its file of faults is always up to date, in case the process is killed. */
   readonly folder: string;
+  /** The run was interrupted, so the scheduler no longer waits for a fault to show. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Injects faults determined by its seed, one or two at a time, until it is stopped. */
@@ -91,11 +99,25 @@ export class FaultScheduler<Active extends Described> {
       for (const fault of next) active.push(await this.#begin(fault));
       const from = recorder.now();
       await this.#pause(next[0]?.aloneMs ?? lastingMs);
-      for (const span of this.#spans.slice(-next.length))
+      const seen = await Promise.all(active.map((fault) => this.#awaitSighting(fault)));
+      for (const [at, span] of this.#spans.slice(-next.length).entries()) {
         span.active = { from, to: recorder.now() };
+        span.isSeen = seen[at];
+      }
       await this.#schedule.end(active);
       this.recordHealed();
     }
+  }
+
+  async #awaitSighting({ isVisible }: Active): Promise<boolean | undefined> {
+    if (isVisible === undefined) return undefined;
+    const deadline = performance.now() + SIGHTING_MS_MAX;
+    while (this.#modules.signal?.aborted !== true) {
+      if (await isVisible()) return true;
+      if (performance.now() > deadline) return false;
+      await sleep(SIGHTING_POLL_MS);
+    }
+    return undefined;
   }
 
   /** Each fault comes up once before any comes up again, so that a short run has all of them. */

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { checkAll } from "../checker/check-all.ts";
 import { checkersFor } from "../checker/checkers-for.ts";
 import { asIfStrict } from "../checker/collections/as-if-strict.ts";
+import { withExemptions } from "../checker/exemptions.ts";
 import { countsByOperation } from "../report/operation-counts.ts";
 import { anomaliesOf, type Report } from "../report/report.ts";
 import { faultEffects } from "./fault-effects.ts";
@@ -28,8 +29,10 @@ export interface RunRecord {
   readonly name: string;
   readonly command: string;
   readonly namespace: string;
-  /** How to remove the namespace by hand. */
+  /** How to remove the namespace by hand. Empty if the cluster was temporary. */
   readonly removal: string;
+  /** The faults that the run was to inject. Runs of 0.10.0 and earlier did not record them. */
+  readonly faults?: readonly string[] | undefined;
   /** The command that undoes the faults; undefined if the test has none. */
   readonly heal?: string | undefined;
   readonly asIfStrict: boolean;
@@ -58,22 +61,30 @@ export function checkRun(folder: string, run: Omit<RunRecord, "namespace" | "rem
   const faults = readFaults(folder);
   const effects = faultEffects(history, faults);
   const isComplete = ending !== undefined && ending.incomplete === undefined;
+  const findings = checkAll(checked, checkersFor(checked).map(withoutReplicas));
+  const anomalies = run.asIfStrict
+    ? []
+    : anomaliesOf(history).filter(({ verdict }) => verdict === "false");
+  const wantsFaults = run.faults === undefined ? heal !== undefined : run.faults.length > 0;
+  const omitted = (run.faults ?? []).filter((it) => !faults.some(({ fault }) => fault === it));
+  const isShort = isComplete && faults.length > 0 && omitted.length > 0;
   return {
     name,
     command,
     history,
     faults,
-    findings: checkAll(checked, checkersFor(checked).map(withoutReplicas)),
-    anomalies: run.asIfStrict
-      ? []
-      : anomaliesOf(history).filter(({ verdict }) => verdict === "false"),
+    findings: withExemptions(findings, checked, anomalies),
+    anomalies,
     neverSeen: [
       ...(hasAcknowledgedWrite(history) ? [] : ["a write was acknowledged"]),
       ...(ending?.neverSeen ?? (isComplete ? unrecordedGaps(history, faults) : [])),
-      ...(heal === undefined || faults.length > 0 ? [] : ["a fault was injected"]),
+      ...(!wantsFaults || faults.length > 0 ? [] : ["a fault was injected"]),
       ...effects.neverSeen,
     ],
-    warnings: effects.warnings,
+    warnings: [
+      ...effects.warnings,
+      ...(isShort ? [`the run ended before any ${omitted.join(" or ")}: raise --time`] : []),
+    ],
     errors: ending?.errors,
     incomplete:
       ending === undefined

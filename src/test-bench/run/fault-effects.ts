@@ -37,8 +37,8 @@ export function witnessOf(fault: FaultKind, node: string, topology: Topology): s
 }
 
 /**
- * Finds fault commands that succeeded but did nothing. Only responses during a fault count against it, never their
- * absence, so a slow machine cannot make a run undecided.
+ * Finds fault commands that succeeded but did nothing. Only responses during a fault count against it, those to clients
+ * or to status requests, and never their absence. So a slow machine cannot make a run undecided.
  */
 export function faultEffects(
   history: History,
@@ -46,14 +46,16 @@ export function faultEffects(
 ): { readonly neverSeen: readonly string[]; readonly warnings: readonly string[] } {
   const all = allOperations(history);
   const judged = faults.flatMap((it) =>
-    it.active === undefined ? [] : [{ ...it, effect: effectOf(it, it.active, all) }],
+    it.active === undefined
+      ? []
+      : [{ ...it, effect: withSighting(it, effectOf(it, it.active, all)) }],
   );
   const neverSeen = [...grouped(judged, ({ fault, what }) => `${fault} ${what}`)]
     .filter(([, spans]) => spans.some(({ effect }) => effect === "none"))
     .filter(([, spans]) => spans.every(({ effect }) => effect !== "noticed"))
     .map(
       ([name, [{ witness }]]) =>
-        `an effect of ${name} (${witness} kept responding; check the nemesis command)`,
+        `an effect of ${name} (${witness === undefined ? "the nodes kept reaching each other" : `${witness} kept responding`}; check the nemesis command)`,
     );
   const warnings = [...grouped(judged, ({ fault }) => fault)]
     // A store is meant to hide a flood from its other clients.
@@ -65,12 +67,23 @@ export function faultEffects(
     );
   // Faults that no client noticed are reported above.
   const isNoticed = judged.some(({ effect }) => effect === "noticed");
-  if (isNoticed && !faults.some((it) => hasSuccessDuring(it, all))) {
+  const isOutageMeant = faults.every(({ fault }) => /-(all|majority)$/.test(fault));
+  if (isNoticed && !isOutageMeant && !faults.some((it) => hasSuccessDuring(it, all))) {
     warnings.push(
       "no operation succeeded during any fault, so only recovery was tested: check whether the nemesis stops all nodes",
     );
   }
   return { neverSeen, warnings };
+}
+
+type Effect = "noticed" | "none" | "unknown";
+
+/** Combines what the clients noticed with what the store showed. */
+function withSighting({ fault, isSeen }: FaultSpan, ofClients: Effect): Effect {
+  // A partition that some links escape shows, although its node keeps serving.
+  if (isSeen !== false) return isSeen === true && ofClients === "unknown" ? "noticed" : ofClients;
+  // A process may have come back by itself. A partition cannot, so the clients' errors had another cause.
+  return ofClients === "noticed" && !fault.startsWith("partition") ? "noticed" : "none";
 }
 
 function hasSuccessDuring({ active }: FaultSpan, operations: readonly AnyOperation[]): boolean {
@@ -85,7 +98,7 @@ function effectOf(
   { begin, witness }: FaultSpan,
   { from, to }: NonNullable<FaultSpan["active"]>,
   operations: readonly AnyOperation[],
-): "noticed" | "none" | "unknown" {
+): Effect {
   const during = operations.filter(
     ({ node, call, end = call }) =>
       (witness === undefined || node === witness) && call <= to && end >= begin,

@@ -3,10 +3,8 @@ import { messageOf } from "../../core/errors.ts";
 import { SeededRng } from "../../simulation/adapters/seeded-rng.ts";
 import type { Store } from "../workload/driver.ts";
 import type { ClusterControl } from "../nemesis/cluster-control.ts";
-import type { TestFault } from "../nemesis/fault-actions.ts";
-import type { StopFlood } from "../nemesis/flood.ts";
 import { FaultScheduler, TIMING, type Schedule } from "../nemesis/scheduler.ts";
-import { shuffled } from "../../simulation/adapters/shuffled.ts";
+import { TEST_FAULTS, type PlannedFault } from "../nemesis/test-faults.ts";
 import { Load } from "../workload/load.ts";
 import { readBack } from "../workload/read-back.ts";
 import { Recorder } from "../workload/recorder.ts";
@@ -31,7 +29,8 @@ export interface TestOptions {
   readonly seconds: number;
   readonly clients: number;
   readonly seed: string;
-  readonly faults: readonly TestFault[];
+  /** Names in `TEST_FAULTS`. */
+  readonly faults: readonly string[];
   /** undefined: each fault lasts a random time. */
   readonly faultSeconds: number | undefined;
   readonly folder: string;
@@ -112,7 +111,7 @@ async function injectFaults(options: TestOptions, modules: FaultModules): Promis
   if (control === undefined) return sleep(durationMs, undefined, { signal });
   const rng = modules.rng.fork("nemesis");
   const schedule = scheduleOf(options, control, { ...modules, rng });
-  const scheduler = new FaultScheduler(schedule, { rng, recorder, folder: options.folder });
+  const scheduler = new FaultScheduler(schedule, { rng, recorder, folder: options.folder, signal });
   const over = new AbortController();
   try {
     const time = sleep(durationMs, undefined, { signal: AbortSignal.any([signal, over.signal]) });
@@ -150,22 +149,20 @@ function scheduleOf(
   { faults, faultSeconds, seconds, endpoints, workload }: TestOptions,
   control: ClusterControl,
   { rng, onProgress, store }: FaultModules,
-): Schedule<{ readonly what: string; readonly stop?: StopFlood | undefined }> {
+): Schedule<PlannedFault> {
   const { bucket, connections } = store;
   const topology = { bucket, connections, endpoints, nodes: control.nodes };
-  // A fault hits every node once before it hits any again, so that a short test reaches the leader too.
-  const begin = async (fault: TestFault, left: string[]) => {
-    if (fault === "overload") {
-      onProgress(fault);
-      return { what: "all endpoints", stop: store.flood?.() };
-    }
-    if (left.length === 0) left.push(...shuffled(control.nodes, rng));
-    const node = left.pop() ?? "";
-    const others = control.nodes.filter((other) => other !== node);
-    const what = fault === "partition" ? `${node} | ${others.join(" ")}` : node;
-    onProgress(`${fault} ${what}`);
-    await control.inject(fault, node);
-    return { what, witness: witnessOf(fault, node, topology) };
+  const begin = async (name: string, fault: PlannedFault) => {
+    const { what, single, isVisible } = fault;
+    onProgress(name === "overload" ? name : `${name} ${what}`);
+    await fault.inject?.();
+    // A supervisor may have restarted a killed node by the end of the fault.
+    const wasVisible = single?.kind === "kill" && isVisible?.();
+    return {
+      ...fault,
+      witness: single && witnessOf(single.kind, single.node, topology),
+      isVisible: isVisible && (async () => (await wasVisible) === true || isVisible()),
+    };
   };
   return {
     ...TIMING,
@@ -179,11 +176,15 @@ function scheduleOf(
     // A user's command need not work on a node that is already dead or paused.
     pairShare: 0,
     faults: faults.map((name) => {
-      const left: string[] = [];
-      return { name, begin: () => begin(name, left) };
+      const plan = TEST_FAULTS.get(name)?.planner({ control, rng, store });
+      if (plan === undefined) throw new Error(`there is no fault '${name}'`);
+      return { name, begin: () => begin(name, plan()) };
     }),
     async end(active) {
-      for (const { stop } of active) if (stop !== undefined) onProgress(stop());
+      for (const fault of active) {
+        const result = await fault.end?.();
+        if (typeof result === "string") onProgress(result);
+      }
       await control.healAll();
       onProgress("healed");
     },

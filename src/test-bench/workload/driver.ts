@@ -31,6 +31,12 @@ export interface Store {
   readonly bucket?: BucketSettings | undefined;
   /** Quorate only. Overloads the store. @returns a function that ends this, and describes the result */
   flood?(): () => string;
+  /**
+   * Whether the store itself shows that one of these nodes is dead, paused or partitioned now. With it, a run passes only
+   * if each fault was seen to hit.
+   * @param nodes as the nemesis names them
+   */
+  isDisrupted?(nodes: readonly string[]): Promise<boolean>;
   /** Removes the namespace, and nothing else. */
   cleanUp(): Promise<void>;
   close(): Promise<void>;

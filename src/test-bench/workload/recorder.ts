@@ -13,6 +13,8 @@ export interface FaultSpan {
   active?: { readonly from: number; readonly to: number };
   /** The node whose clients must notice the fault, if there is one. */
   readonly witness?: string | undefined;
+  /** Whether the store showed the fault; undefined if it was not asked. */
+  isSeen?: boolean | undefined;
 }
 
 export const HISTORY_FILE = "history.jsonl";

@@ -5,8 +5,10 @@ import type { OperationName } from "../report/operation-counts.ts";
 import { AtomicCounter } from "./atomic-counter.ts";
 import type { ClientModules, ClientOptions } from "./client-process.ts";
 import { LockHolder, type Lease } from "./lock-holder.ts";
+import { COUNTS, ELEMENTS, MergedKey } from "./merged-key.ts";
 import { Session } from "./session.ts";
 import { bankClient, indexClient } from "./transaction-clients.ts";
+import { WORKLOAD_ALIASES } from "./workload-names.ts";
 
 /** The number of keys in use at a time: few enough that clients contend. */
 const HOT_KEYS = 4;
@@ -64,7 +66,7 @@ export interface Workload {
     | "transactions";
 }
 
-export function mix(shares: { readonly put: number; readonly delete: number }): Workload["client"] {
+function mix(shares: { readonly put: number; readonly delete: number }): Workload["client"] {
   return (options, modules) => {
     const session = new Session(options, modules);
     const { rng } = modules;
@@ -79,7 +81,7 @@ export function mix(shares: { readonly put: number; readonly delete: number }): 
 }
 
 /** Most writes are based on the client's preceding read of the key; some are blind. */
-export function informed(shares: { readonly delete: number }): Workload["client"] {
+function informed(shares: { readonly delete: number }): Workload["client"] {
   return (options, modules) => {
     const session = new Session(options, modules);
     const { rng } = modules;
@@ -112,6 +114,19 @@ function bursts(options: ClientOptions, modules: WorkloadModules): Step {
       modules.detach(perform(session));
     await sleep(BURST_PAUSE_MS);
     return true;
+  };
+}
+
+/** Writes and reads one key, reads and writes another, and reads the first again, each time through a random node. */
+function chain(options: ClientOptions, modules: WorkloadModules): Step {
+  const session = new Session(options, modules);
+  return async () => {
+    const [a, b] = [hotKey(modules), hotKey(modules)];
+    await session.put(a);
+    await session.get(a);
+    await session.get(b);
+    await session.put(b);
+    return hasResponse(session.get(a));
   };
 }
 
@@ -161,14 +176,22 @@ const TRANSACTION_WORKLOADS = [
   readBack: "transactions",
 }));
 
-/** The workloads that `kv test run` shares with `test/jepsen-like`, which has more. */
-export const BASE_WORKLOADS: readonly Workload[] = [
+const OF_ANY_STORE: readonly Workload[] = [
   {
     name: "register",
     doc: "puts, gets and a few deletes of hot keys",
     mode: "lww",
     essential: ["get", "put"],
     client: mix({ put: 0.45, delete: 0.05 }),
+    readBack: "registers",
+  },
+  {
+    name: "cas",
+    doc: "writes and deletes by compare-and-set with the ETag of a read, and a few unconditional ones",
+    mode: "strong",
+    needs: ["compareAndSet"],
+    essential: ["get", "compare-and-set"],
+    client: informed({ delete: 0.15 }),
     readBack: "registers",
   },
   {
@@ -183,16 +206,7 @@ export const BASE_WORKLOADS: readonly Workload[] = [
     readBack: "set of keys",
   },
   {
-    name: "cas-register",
-    doc: "writes and deletes by compare-and-set with the ETag of a read, and a few unconditional ones",
-    mode: "strong",
-    needs: ["compareAndSet"],
-    essential: ["get", "compare-and-set"],
-    client: informed({ delete: 0.15 }),
-    readBack: "registers",
-  },
-  {
-    name: "atomic-counter",
+    name: "counter",
     doc: "atomic increments and reads of a counter",
     mode: "strong",
     needs: ["increment"],
@@ -210,7 +224,57 @@ export const BASE_WORKLOADS: readonly Workload[] = [
     // It reports no key as written: a lease expires, so there is nothing to read back.
     readBack: "registers",
   },
-  ...TRANSACTION_WORKLOADS,
+];
+
+const QUORATE_WORKLOADS: readonly Workload[] = [
+  {
+    name: "churn",
+    doc: "keys are constantly deleted and rewritten",
+    mode: "lww",
+    client: mix({ put: 0.35, delete: 0.35 }),
+    essential: ["get", "put"],
+    readBack: "registers",
+  },
+  {
+    name: "sessions",
+    doc: "chains of writes and reads over several keys, each through another node",
+    mode: "lww",
+    client: chain,
+    essential: ["get", "put"],
+    readBack: "registers",
+  },
+  {
+    name: "set-in-a-key",
+    doc: "a set in one key, by read, merge and write with its context",
+    mode: "siblings",
+    client: (options, modules) => {
+      const set = new MergedKey(options, modules, ELEMENTS);
+      return () =>
+        modules.rng.fraction() < 0.7 ? set.add(hotSet(modules)) : set.read(hotSet(modules));
+    },
+    essential: ["add", "read"],
+    readBack: "elements",
+  },
+  {
+    name: "counter-in-a-key",
+    doc: "a counter in one key, by read, merge and write with its context",
+    mode: "siblings",
+    client: (options, modules) => {
+      const counter = new MergedKey(options, modules, COUNTS);
+      return () =>
+        modules.rng.fraction() < 0.7 ? counter.add(hotSet(modules)) : counter.read(hotSet(modules));
+    },
+    essential: ["add", "read"],
+    readBack: "counts",
+  },
+  {
+    name: "siblings",
+    doc: "concurrent writes with the context of a read, and a few blind writes",
+    mode: "siblings",
+    client: informed({ delete: 0 }),
+    essential: ["get", "put"],
+    readBack: "registers",
+  },
 ];
 
 const RETRY_WORKLOADS = (["strong", "lww", "siblings"] as const).map((mode): Workload => ({
@@ -223,24 +287,22 @@ const RETRY_WORKLOADS = (["strong", "lww", "siblings"] as const).map((mode): Wor
   readBack: "registers",
 }));
 
-/** The workloads that run on any driver, under the names that `kv test run` gives them. */
+/** The workloads that run on any driver. */
 export const PORTABLE_WORKLOADS: ReadonlyMap<string, Workload> = new Map(
-  Object.entries({
-    register: "register",
-    cas: "cas-register",
-    set: "set",
-    counter: "atomic-counter",
-    lock: "lock",
-  }).flatMap(([name, source]) =>
-    BASE_WORKLOADS.filter((it) => it.name === source).map((it) => [name, { ...it, name }] as const),
+  OF_ANY_STORE.map((it) => [it.name, it]),
+);
+
+/** All workloads, of `kv test run` and of `npm run jepsen`. */
+export const WORKLOADS: ReadonlyMap<string, Workload> = new Map(
+  [...OF_ANY_STORE, ...TRANSACTION_WORKLOADS, ...RETRY_WORKLOADS, ...QUORATE_WORKLOADS].map(
+    (it) => [it.name, it],
   ),
 );
 
-/** All workloads of `kv test run`. */
-export const TEST_WORKLOADS: ReadonlyMap<string, Workload> = new Map([
-  ...PORTABLE_WORKLOADS,
-  ...[...TRANSACTION_WORKLOADS, ...RETRY_WORKLOADS].map((it) => [it.name, it] as const),
-]);
+/** Accepts the other names in `WORKLOAD_ALIASES` too. */
+export function workloadNamed(name: string): Workload | undefined {
+  return WORKLOADS.get(WORKLOAD_ALIASES.get(name) ?? name);
+}
 
 /** @throws if a connection lacks a method that the workload calls */
 export function requireSupport(
@@ -262,16 +324,16 @@ function canDelete({ store }: WorkloadModules): boolean {
   return store.bucket !== undefined;
 }
 
-export async function hasResponse(get: Promise<unknown>): Promise<boolean> {
+async function hasResponse(get: Promise<unknown>): Promise<boolean> {
   return (await get) !== undefined;
 }
 
-export function hotKey({ rng, turn }: WorkloadModules): string {
+function hotKey({ rng, turn }: WorkloadModules): string {
   const generation = Math.floor(turn() / (HOT_KEYS * OPERATIONS_A_KEY_MAX));
   return `key-${generation}-${rng.below(HOT_KEYS)}`;
 }
 
 /** Sets and counters are used one at a time. */
-export function hotSet({ turn }: WorkloadModules): string {
+function hotSet({ turn }: WorkloadModules): string {
   return `all-${Math.floor(turn() / OPERATIONS_A_KEY_MAX)}`;
 }

@@ -62,7 +62,7 @@ test("the console's kill action ends a node immediately, and its start action st
   // `commandOf` returns a process's command line, or undefined if it has exited.
   expect(commandOf(pid)).toBeUndefined();
   await dev.kv.waitForOutput(
-    /n3 was killed in the console\n {2}start it again there, or .*n3\.json/,
+    /n3 was killed on request\n {2}start it again in the console, or .*n3\.json/,
   );
   // Kill is idempotent.
   expect(await control("n1", "kill", "n3")).toEqual(NO_CONTENT);

@@ -78,6 +78,23 @@ describe.skipIf(!needs("chromium"))("the console's home page on a new cluster", 
     await expectHeadline("Healthy");
   });
 
+  test("isolates a node from the others, and heals the network", async () => {
+    const writeThroughN3 = async (timeoutMs: number): Promise<boolean> =>
+      (
+        await fetch(`${dev.url(2)}/v1/kv/default/side?timeout=${timeoutMs}`, {
+          method: "PUT",
+          body: "v",
+        })
+      ).ok;
+    await press("Isolate n3");
+    await expectText("partitioned: n1 n2 | n3");
+    await expectText("n3 is partitioned from n1");
+    expect(await writeThroughN3(500)).toBe(false);
+    await press("Heal the network");
+    await expectHeadline("Healthy");
+    expect(await writeThroughN3(30_000)).toBe(true);
+  });
+
   test("if the node that serves the page is killed, links to another node's console, which can restart it", async () => {
     await press("Kill n1");
     await expectText("n1 is not responding.");

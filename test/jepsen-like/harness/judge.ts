@@ -3,6 +3,8 @@ import { join } from "node:path";
 import { checkAll } from "../../../src/test-bench/checker/check-all.ts";
 import { checkersFor } from "../../../src/test-bench/checker/checkers-for.ts";
 import { VIOLATIONS_MAX } from "../../../src/test-bench/checker/evidence.ts";
+import { withExemptions } from "../../../src/test-bench/checker/exemptions.ts";
+import { grouped } from "../../../src/test-bench/checker/grouped.ts";
 import { parseHistory } from "../../../src/test-bench/checker/lines/history-lines.ts";
 import {
   allOperations,
@@ -61,8 +63,9 @@ export function judge(folder: string, options: RunOptions, facts: RunFacts): Jud
   const faults = faultsOf(folder);
   // The history also lists the earlier attempts of a write, whose failure its caller never saw.
   const calls = allOperations(history).filter(({ error }) => error !== RETRIED);
+  const anomalies = anomaliesOf(history);
   const findings = [
-    ...checkAll(history, checkersFor(history)),
+    ...withExemptions(checkAll(history, checkersFor(history)), history, anomalies),
     recovery(facts),
     liveness(calls, {
       responseLimit: RESPONSE_NS_MAX,
@@ -86,7 +89,7 @@ export function judge(folder: string, options: RunOptions, facts: RunFacts): Jud
     commit: facts.commit,
     history,
     findings,
-    anomalies: anomaliesOf(history),
+    anomalies,
     faults,
     neverSeen,
   };
@@ -169,6 +172,15 @@ function requiredStatesOf(
   return new Map([
     ["an operation was acknowledged", all.filter(({ outcome }) => outcome === "ok").length],
     ["a fault was injected", faults.length],
+    ...[
+      ...grouped(
+        faults.filter(({ isSeen }) => isSeen !== undefined),
+        ({ fault }) => fault,
+      ),
+    ].map(
+      ([fault, spans]) =>
+        [`an effect of ${fault}`, spans.filter(({ isSeen }) => isSeen).length] as const,
+    ),
     ...(plainHttp === undefined
       ? []
       : ([["a caller gave up on a PUT and retried it", plainHttp.abandoned]] as const)),

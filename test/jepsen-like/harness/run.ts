@@ -8,6 +8,7 @@ import type { Layout } from "../../../src/core/layout/layout.ts";
 import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { QuiescentPeriod } from "../../support/checkers/liveness.ts";
 import { createBucket, storeOf } from "../../../src/test-bench/drivers/quorate.ts";
+import { DisruptionWatch } from "../../../src/test-bench/drivers/quorate-disruption.ts";
 import type { Need } from "../nemesis/fault.ts";
 import { Nemesis } from "../nemesis/nemesis.ts";
 import { FLOOD_BUCKET, OVERLOAD } from "../nemesis/overload.ts";
@@ -105,6 +106,11 @@ export async function runOnce(
   if (faults.includes(OVERLOAD))
     await createBucket(first.client, { name: FLOOD_BUCKET, mode, n, timeoutMs });
   const valueBytes = Math.max(created.valueBytes, ...faults.map((it) => it.valueBytes ?? 0));
+  const watch = await DisruptionWatch.open(
+    endpoints.flatMap((it) =>
+      nodes.filter(({ id }) => id === it.node).map(({ url }) => ({ ...it, url })),
+    ),
+  );
   const load = new Load(
     workload,
     { timeoutMs },
@@ -125,7 +131,7 @@ export async function runOnce(
         : listAll(endpoints, { bucket, r: n }),
     );
   const context = { ...deployment, verifyAndRepair, rng: rng.fork("nemesis"), w };
-  const nemesis = new Nemesis(faults, context, { recorder, folder });
+  const nemesis = new Nemesis(faults, context, { recorder, folder, watch });
   const joined = joinLater(deployment, options);
   const urls = nodes.slice(0, options.nodes).map(({ url }) => url);
   const backups = options.backups === true ? new Backups(urls, folder) : undefined;

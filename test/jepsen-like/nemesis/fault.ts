@@ -6,6 +6,7 @@ import type { LoopDisk } from "./loop-disk.ts";
 import type { Links } from "../../../src/test-bench/links/links.ts";
 import { Network } from "./network.ts";
 import { Proxies } from "../../../src/test-bench/links/proxies.ts";
+import { shareOf, type Share } from "../../../src/test-bench/nemesis/shares.ts";
 import type { WallClocks } from "./wall-clocks.ts";
 
 /**
@@ -34,6 +35,8 @@ export interface ActiveFault {
   readonly what: string;
   /** The node whose clients may fail although the cluster tolerates the fault. */
   readonly witness?: string;
+  /** Whether the fault shows now; see `FaultScheduler`. */
+  readonly isVisible?: (() => Promise<boolean> | boolean) | undefined;
   /** Undoes what was done to links, disks, clocks and processes that run. */
   end(): Promise<void> | void;
   /**
@@ -83,22 +86,8 @@ export function diskOf({ disks }: FaultContext, { id }: ClusterNode): LoopDisk {
 }
 
 /** Picks the random nodes that the fault affects. */
-export function someNodes(
-  { nodes, rng }: FaultContext,
-  share: "one" | "minority" | "majority" | "all",
-): readonly ClusterNode[] {
-  const counts = {
-    one: 1,
-    minority: Math.max(1, (nodes.length - 1) >> 1),
-    majority: (nodes.length >> 1) + 1,
-    all: nodes.length,
-  };
-  const left = [...nodes];
-  return Array.from({ length: counts[share] }, () => {
-    const [node] = left.splice(rng.below(left.length), 1);
-    if (node === undefined) throw new Error("a cluster has nodes");
-    return node;
-  });
+export function someNodes({ nodes, rng }: FaultContext, share: Share): readonly ClusterNode[] {
+  return shareOf(nodes, share, rng);
 }
 
 export function idsOf(nodes: readonly ClusterNode[]): string {

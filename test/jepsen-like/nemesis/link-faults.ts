@@ -1,52 +1,35 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import {
-  linksOf,
-  networkOf,
-  proxiesOf,
-  type ActiveFault,
-  type Fault,
-  type FaultContext,
-} from "./fault.ts";
-import { GRUDGE_NAMES, GRUDGES, type Grudge, type GrudgeName } from "./grudges.ts";
-import type { Cut, Links } from "../../../src/test-bench/links/links.ts";
+  GRUDGE_NAMES,
+  GRUDGES,
+  type Grudge,
+  type GrudgeName,
+} from "../../../src/test-bench/links/grudges.ts";
+import {
+  cutFor,
+  DELAY,
+  FLAPPING,
+  RESETS,
+  SYN_ONLY,
+  type LinkFault,
+} from "../../../src/test-bench/links/link-faults.ts";
+import { linksOf, networkOf, proxiesOf, type Fault, type FaultContext } from "./fault.ts";
 
-const FLAP_MS = 300;
-const RESET_EVERY_MS = 250;
 const LINKS = ["links"] as const;
-const DELAY_MS_MIN = 10;
-const DELAY_MS_MAX = 150;
 
-function cutFor(ways: Links, { what, links }: Grudge, cut: Cut): ActiveFault {
-  for (const link of links) ways.cut(link, cut);
-  return {
-    what,
-    end() {
-      for (const link of links) ways.restore(link, cut);
-    },
-  };
+function idsIn({ nodes }: FaultContext): readonly string[] {
+  return nodes.map(({ id }) => id);
 }
 
-function grudge({ nodes, rng }: FaultContext, name: GrudgeName): Grudge {
-  const ids = nodes.map(({ id }) => id);
-  return GRUDGES[name](ids, rng);
+function grudge(context: FaultContext, name: GrudgeName): Grudge {
+  return GRUDGES[name](idsIn(context), context.rng);
 }
 
-/** Repeats `turn` until the fault ends. */
-function repeated(what: string, everyMs: number, turn: (nth: number) => void): ActiveFault {
-  const stopped = new AbortController();
-  const { signal } = stopped;
-  const turning = (async () => {
-    for (let nth = 0; !signal.aborted; nth++) {
-      turn(nth);
-      await sleep(everyMs, undefined, { signal }).catch(() => undefined);
-    }
-  })();
+function onLinks(name: string, fault: LinkFault): Fault {
   return {
-    what,
-    async end() {
-      stopped.abort();
-      await turning;
-    },
+    name,
+    doc: fault.doc,
+    needs: LINKS,
+    begin: (context) => fault.begin(linksOf(context), idsIn(context), context.rng),
   };
 }
 
@@ -68,43 +51,8 @@ export const LINK_FAULTS: readonly Fault[] = [
     },
   },
   ...shapes,
-  {
-    name: "syn-only",
-    doc: "new connections to and from one node fail; established ones stay",
-    needs: LINKS,
-    begin(context) {
-      const ways = linksOf(context);
-      const one = grudge(context, "one");
-      const active = cutFor(ways, one, "connects");
-      for (const link of one.links) ways.reset(link);
-      return { ...active, what: `no connects, ${one.what}` };
-    },
-  },
-  {
-    name: "flapping",
-    doc: "links go down and up several times a second",
-    needs: LINKS,
-    begin(context) {
-      const ways = linksOf(context);
-      const { what, links } = grudge(context, "halves");
-      let isCut = false;
-      const turn = (): void => {
-        for (const link of links) {
-          if (isCut) ways.restore(link);
-          else ways.cut(link);
-        }
-        isCut = !isCut;
-      };
-      const flapping = repeated(`flapping, ${what}`, FLAP_MS, turn);
-      return {
-        what: flapping.what,
-        async end() {
-          await flapping.end();
-          if (isCut) turn();
-        },
-      };
-    },
-  },
+  onLinks("syn-only", SYN_ONLY),
+  onLinks("flapping", FLAPPING),
   {
     name: "loss",
     doc: "25% packet loss between two groups of nodes",
@@ -123,31 +71,9 @@ export const LINK_FAULTS: readonly Fault[] = [
   },
   {
     name: "delay",
-    doc: `up to ${DELAY_MS_MAX} ms of delay between two groups of nodes`,
+    doc: DELAY.doc,
     needs: ["proxies"],
-    begin(context) {
-      const proxies = proxiesOf(context);
-      const { what, links } = grudge(context, "halves");
-      const ms = DELAY_MS_MIN + context.rng.below(DELAY_MS_MAX - DELAY_MS_MIN);
-      for (const link of links) proxies.delay(link, ms);
-      return {
-        what: `delay of ${ms} ms, ${what}`,
-        end() {
-          for (const link of links) proxies.delay(link, 0);
-        },
-      };
-    },
+    begin: (context) => DELAY.begin(proxiesOf(context), idsIn(context), context.rng),
   },
-  {
-    name: "resets",
-    doc: "connections between two groups of nodes are reset repeatedly",
-    needs: LINKS,
-    begin(context) {
-      const ways = linksOf(context);
-      const { what, links } = grudge(context, "halves");
-      return repeated(`resets, ${what}`, RESET_EVERY_MS, () => {
-        for (const link of links) ways.reset(link);
-      });
-    },
-  },
+  onLinks("resets", RESETS),
 ];

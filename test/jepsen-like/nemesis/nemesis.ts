@@ -3,15 +3,22 @@ import {
   TIMING,
   type SchedulerModules,
 } from "../../../src/test-bench/nemesis/scheduler.ts";
+import type { DisruptionWatch } from "../../../src/test-bench/drivers/quorate-disruption.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
 import type { ActiveFault, Fault, FaultContext } from "./fault.ts";
+
+/** The faults that must show in the status of the nodes. */
+const DISRUPTING = /^(partition|kill|pause|power)\b/;
 
 /** Schedules faults on a cluster that the harness has started. */
 export class Nemesis extends FaultScheduler<ActiveFault> {
   constructor(
     faults: readonly Fault[],
     context: FaultContext,
-    modules: Omit<SchedulerModules, "rng">,
+    {
+      watch,
+      ...modules
+    }: Omit<SchedulerModules, "rng"> & { readonly watch: Pick<DisruptionWatch, "isDisrupted"> },
   ) {
     const scheduled = faults.map((fault) => ({
       name: fault.name,
@@ -19,7 +26,10 @@ export class Nemesis extends FaultScheduler<ActiveFault> {
       async begin() {
         // A cluster that is still recovering from the previous fault need not tolerate another.
         if (fault.tolerance !== undefined) await context.isHealthy();
-        return fault.begin(context);
+        const active = await fault.begin(context);
+        return DISRUPTING.test(fault.name)
+          ? { ...active, isVisible: () => watch.isDisrupted([]) }
+          : active;
       },
     }));
     super(

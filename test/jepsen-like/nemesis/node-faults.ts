@@ -13,11 +13,10 @@ import {
   type FaultContext,
 } from "./fault.ts";
 import { shuffled } from "../../../src/simulation/adapters/shuffled.ts";
+import { SHARES, type Share } from "../../../src/test-bench/nemesis/shares.ts";
 import { failFsyncs, slowFsyncs } from "./fsync.ts";
 import { cutPower } from "./loop-disk.ts";
 
-const SHARES = ["one", "minority", "majority", "all"] as const;
-type Share = (typeof SHARES)[number];
 /** A starved node alternately runs and pauses, and gets a twentieth of a CPU. */
 const STARVED_MS = 10;
 const STARVED_PAUSE_MS = 190;
@@ -86,7 +85,8 @@ async function diskLossFault(
   { what, lose }: { what: string; lose: (data: string) => Promise<unknown> },
 ): Promise<ActiveFault> {
   const [node] = someNodes(context, "one");
-  if (node === undefined || context.w < 2) return { what: `${what}: W is too small`, end() {} };
+  if (node === undefined || context.w < 2) 
+    return { what: `${what}: W is too small`, isVisible: () => false, end() {} };
   if (!(await context.isHealthy({ withinMs: IN_SYNC_MS_MAX })))
     return { what: `${what}: skipped, not all nodes are in sync`, end() {} };
   await node.kill();

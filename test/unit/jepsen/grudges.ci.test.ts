@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
-import { GRUDGE_NAMES, GRUDGES, type Grudge } from "../../jepsen-like/nemesis/grudges.ts";
+import { GRUDGE_NAMES, GRUDGES, type Grudge } from "../../../src/test-bench/links/grudges.ts";
 
 const clusters = fc.tuple(fc.integer({ min: 3, max: 9 }), fc.string()).map(([nodes, seed]) => ({
   ids: Array.from({ length: nodes }, (_, i) => `n${i + 1}`),
@@ -28,8 +28,7 @@ describe("network partitions of 3 to 9 nodes", () => {
         fc.property(clusters, ({ ids, rng }) => {
           const { links } = GRUDGES[name](ids, rng);
           const texts = links.map(({ from, to }) => `${from} ${to}`);
-          // In a ring of three, every node is adjacent to both others, so no link is cut.
-          expect(links.length > 0).toBe(name !== "majorities-ring" || ids.length > 3);
+          expect(links).not.toEqual([]);
           expect(new Set(texts).size).toBe(texts.length);
           expect(links.every(({ from, to }) => from !== to && ids.includes(from))).toBe(true);
         }),
@@ -66,8 +65,7 @@ describe("network partitions of 3 to 9 nodes", () => {
         const grudge = GRUDGES["majorities-ring"](ids, rng);
         const views = ids.map((id) => reachableSenders(id, ids, grudge));
         for (const view of views) expect(view.length).toBeGreaterThan(ids.length / 2);
-        // A ring of three has no cut link, so all its nodes see the same majority.
-        expect(new Set(views.map(String)).size).toBe(ids.length > 3 ? ids.length : 1);
+        expect(new Set(views.map(String)).size).toBe(ids.length);
       }),
     );
   });

@@ -30,7 +30,11 @@ test("after a fault, the nemesis waits for restarted members to be ready, but no
       },
     };
     const folder = temporaryFolder();
-    const modules = { recorder: new Recorder(folder), folder };
+    const modules = {
+      recorder: new Recorder(folder),
+      folder,
+      watch: { isDisrupted: async () => true },
+    };
     const started: Nemesis = new Nemesis([kill], context as unknown as FaultContext, modules);
   });
   await nemesis.stop();

@@ -1,35 +1,23 @@
 import { InvalidArgumentError, Option, type Command } from "commander";
-import {
-  FAULT_KINDS,
-  TEST_FAULTS,
-  type TestFault,
-} from "../../../test-bench/nemesis/fault-actions.ts";
+import { FAULT_KINDS } from "../../../test-bench/nemesis/fault-actions.ts";
+import { TEST_FAULTS } from "../../../test-bench/nemesis/test-faults.ts";
+import { WORKLOAD_ALIASES, WORKLOAD_NAMES } from "../../../test-bench/workload/workload-names.ts";
+import { NODES_MAX } from "../../dev/dev-node.ts";
 import type { KvCommand } from "../../kv-command.ts";
+import { typedConnectionFlags } from "../../settings/ineffective-flags.ts";
 import { listOf, wholeNumberOf } from "../../settings/table.ts";
 import type { Shell } from "../../shell.ts";
 import type { RunFlags } from "../../test-run/run-flags.ts";
 
-/** Named here, so that other commands start without loading the workloads. */
-export const WORKLOAD_NAMES = [
-  "register",
-  "cas",
-  "set",
-  "counter",
-  "lock",
-  "bank",
-  "unique-index",
-  "retry-strong",
-  "retry-lww",
-  "retry-siblings",
-];
 /** The whole history is checked in memory. */
 const SECONDS_MAX = 3_600;
 const CLIENTS_MAX = 200;
-const REPLICAS_MAX = 7;
+export const REPLICAS_MAX = 7;
 
-const DESCRIPTION = `Runs concurrent clients in a scratch bucket while --nemesis injects faults, checks the history
-of their operations, writes an HTML report and removes the bucket. It heals every fault before it
-exits, also after an error or Ctrl-C. Faults affect all users of the cluster: use a staging cluster.
+const DESCRIPTION = `Runs concurrent clients in a scratch bucket while it injects faults, checks the history of their
+operations, writes an HTML report and removes the bucket. With --nodes it starts a temporary local
+cluster. With --nemesis it tests a running one, and heals every fault before it exits, also after an
+error or Ctrl-C. Those faults affect all users of the cluster: use a staging cluster.
 See docs/operate/testing.md.
 
 Exit code 0: every guarantee held. 9: a guarantee was violated, or the result is undecided.
@@ -42,7 +30,7 @@ export function addTestRun(group: KvCommand, shell: Shell): void {
     .description(DESCRIPTION)
     .addOption(
       new Option("--workload <NAME>", "what the clients do")
-        .choices(WORKLOAD_NAMES)
+        .choices([...WORKLOAD_NAMES, ...WORKLOAD_ALIASES.keys()])
         .default("register"),
     )
     .option("--time <SECONDS>", "how long the clients run under faults", upTo(SECONDS_MAX), 30)
@@ -54,10 +42,11 @@ export function addTestRun(group: KvCommand, shell: Shell): void {
     )
     .option("--r <COUNT>", "read quorum (default: a majority)", upTo(REPLICAS_MAX))
     .option("--w <COUNT>", "write quorum (default: a majority)", upTo(REPLICAS_MAX))
+    .option("--nodes <COUNT>", "test a temporary local cluster of this size", upTo(NODES_MAX))
     .option("--nemesis <FILE|dev>", "JSON file of fault commands, or dev for the nodes of kv dev")
     .option(
       "--faults <NAME,…>",
-      `inject only some of ${FAULT_KINDS.join(", ")}; or overload, which is off by default`,
+      `none, or some of ${[...TEST_FAULTS.keys()].join(", ")} (default: those of ${FAULT_KINDS.join(", ")} that the nemesis has; for dev, without partition)`,
       faultsOf,
     )
     .option(
@@ -73,16 +62,22 @@ export function addTestRun(group: KvCommand, shell: Shell): void {
     .option("--out <FOLDER>", "parent directory for the files of the run", "kv-test-runs")
     .option("--keep", "do not remove the scratch bucket")
     .examples(
-      "kv test run --nemesis dev --r 1 --w 1 --time 20   # finds stale reads",
+      "kv test run --nodes 3 --r 1 --w 1 --time 20   # finds stale reads",
+      "kv test run --nodes 5 --workload siblings --faults partition-halves,partition-bridge",
+      "kv test run --nemesis dev --faults partition",
       "kv test run -e kv1:7080,kv2:7080,kv3:7080 --workload cas --nemesis nemesis.json --junit junit.xml",
     )
     .run(async (output, _flags: unknown, self: Command) => {
       const { testCluster } = await import("../../test-run/test-cluster.ts");
-      return testCluster(self.optsWithGlobals<RunFlags>(), { shell, output });
+      const connectionFlags = typedConnectionFlags(self);
+      return testCluster(
+        { ...self.optsWithGlobals<RunFlags>(), connectionFlags },
+        { shell, output },
+      );
     });
 }
 
-function upTo(max: number): (text: string) => number {
+export function upTo(max: number): (text: string) => number {
   return (text) => {
     const number = wholeNumberOf(text);
     if (number !== undefined && number <= max) return number;
@@ -90,11 +85,15 @@ function upTo(max: number): (text: string) => number {
   };
 }
 
-function faultsOf(text: string): readonly TestFault[] {
+function faultsOf(text: string): readonly string[] {
+  if (text === "none") return [];
   const names = new Set(listOf(text));
-  const faults = TEST_FAULTS.filter((fault) => names.has(fault));
+  const known = [...TEST_FAULTS.keys()];
+  const faults = known.filter((fault) => names.has(fault));
   if (faults.length > 0 && faults.length === names.size) return faults;
-  throw new InvalidArgumentError(`It must list some of ${TEST_FAULTS.join(", ")}.`);
+  throw new InvalidArgumentError(
+    `It must list some of ${known.join(", ")}. In a checkout, \`npm run jepsen -- doctor\` lists more.`,
+  );
 }
 
 function withOption(

@@ -1,9 +1,10 @@
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
 import { addTestQuorum } from "./test-quorum.ts";
-import { addTestRun } from "./test-run.ts";
-import type { Command } from "commander";
-import { CliError, EXIT } from "../../exit-code.ts";
+import { addTestRun, REPLICAS_MAX, upTo } from "./test-run.ts";
+import { Option, type Command } from "commander";
+import { MODES } from "../../../core/buckets/bucket.ts";
+import { EXIT } from "../../exit-code.ts";
 import { wholeNumber } from "../../key-options.ts";
 import type { MatrixFlags } from "../../quorum/matrix/run-matrix.ts";
 import { typedConnectionFlags } from "../../settings/ineffective-flags.ts";
@@ -14,9 +15,11 @@ const COMMANDS = [addTestRun, addTestQuorum, addTestMatrix, addTestHeal, addTest
 export function addTestCommands(program: KvCommand, shell: Shell): void {
   const group = program
     .command("test")
-    .summary("test a running cluster, with or without faults")
-    .description("Tests a running cluster as its clients see it. See docs/operate/testing.md.")
-    .examples("kv test run --nemesis dev");
+    .summary("test a cluster, with or without faults")
+    .description(
+      "Tests a running or temporary cluster as its clients see it. See docs/operate/testing.md.",
+    )
+    .examples("kv test run --nodes 3");
   for (const add of COMMANDS) add(group, shell);
 }
 
@@ -25,29 +28,35 @@ function addTestMatrix(group: KvCommand, shell: Shell): void {
     .command("matrix")
     .summary("compare every R/W pair under a network partition with theory")
     .description(
-      "Creates a scratch lww bucket with N=3 for each pair of R and W, partitions one node from the others, and reads " +
+      "Creates a scratch bucket for each pair of R and W, partitions one node from the others, and reads " +
         "and writes on both sides. Prints which requests succeed and which anomalies appear, beside what the " +
         "guarantees predict. Without --nemesis it starts a temporary local cluster. With --nemesis it partitions " +
         "the last member in --endpoints for about 10 s. Afterwards it heals, and removes what it created. " +
         "Exit code 9: an observation contradicts a guarantee.",
     )
-    .option("--nemesis <FILE>", "commands that partition and heal the cluster at --endpoints")
+    .option("--n <COUNT>", "replicas of a key", upTo(REPLICAS_MAX), 3)
+    .addOption(
+      new Option("--mode <MODE>", "the mode of the buckets; strong has only majorities")
+        .choices(MODES)
+        .default("lww"),
+    )
+    .option(
+      "--nemesis <FILE|dev>",
+      "commands that partition and heal the cluster at --endpoints, or dev for kv dev",
+    )
+    .option("--junit <FILE>", "also write JUnit XML, with a test case for each pair")
     .option("--request-timeout <MS>", "a slower request counts as unavailable", wholeNumber, 5_000)
     .examples(
       "kv test matrix",
       "kv test matrix -e kv1:7080,kv2:7080,kv3:7080 --nemesis nemesis.json",
+      "kv test matrix --n 5 --mode siblings --junit junit.xml",
       "kv test matrix -o json",
     )
     .run(async (output, _flags: unknown, self: Command) => {
-      const flags = self.optsWithGlobals<MatrixFlags>();
-      const typed = typedConnectionFlags(self);
-      if (flags.nemesis === undefined && typed !== "") {
-        throw new CliError(
-          EXIT.usage,
-          `${typed} needs --nemesis FILE: kv cannot partition your cluster without its commands`,
-          `Add --nemesis, or omit ${typed} to test a temporary local cluster.`,
-        );
-      }
+      const flags = {
+        ...self.optsWithGlobals<MatrixFlags>(),
+        connectionFlags: typedConnectionFlags(self),
+      };
       const { runMatrix } = await import("../../quorum/matrix/run-matrix.ts");
       return runMatrix(flags, { output, shell });
     });

@@ -1,5 +1,6 @@
 import type { CallOptions } from "../../../client/calls/call-options.ts";
 import type { KvClient } from "../../../client/client.ts";
+import type { Mode } from "../../../core/buckets/bucket.ts";
 import { KvError } from "../../../core/errors.ts";
 import { EXIT, exitCodeOf } from "../../exit-code.ts";
 import { errorLine } from "../../output/output.ts";
@@ -28,9 +29,13 @@ export interface Observation {
   readonly evidence: Partial<Record<keyof Behaviour, string>>;
 }
 
-/** The directed scenario in one scratch bucket. A side writes its own name, so each value identifies its write. */
+/**
+ * The directed scenario in one scratch bucket. A side writes its own name, so each value identifies its write. A
+ * `siblings` bucket must keep every write, because none has a context.
+ */
 export class Probe {
   readonly #options: CallOptions;
+  readonly #mode: Mode;
   readonly #modules: ProbeModules;
   readonly #keys = new Map<KeyRole, string>();
   readonly #evidence: Observation["evidence"] = {};
@@ -38,7 +43,8 @@ export class Probe {
   /** The sides whose write to `both` was acknowledged or has an unknown outcome. */
   readonly #contenders = new Set<string | undefined>();
 
-  constructor(options: CallOptions, modules: ProbeModules) {
+  constructor({ mode, ...options }: CallOptions & { readonly mode: Mode }, modules: ProbeModules) {
+    this.#mode = mode;
     this.#options = options;
     this.#modules = modules;
   }
@@ -49,7 +55,7 @@ export class Probe {
     for (const role of KEY_ROLES) {
       const key = await this.#keyOn(isolated, role);
       this.#keys.set(role, key);
-      await retry(() => clients.majority.put(key, INITIAL, { ...this.#options, w: "all" }));
+      await retry(() => clients.majority.put(key, INITIAL, { ...this.#options, w: this.#all }));
     }
   }
 
@@ -79,9 +85,10 @@ export class Probe {
       this.#checkRecency({ reader: "minority", writer, found });
     }
     for (const { role, side } of this.#acknowledged) {
-      const found = await retry(() => this.#read("majority", role, "all"));
-      if (found === side) continue;
-      const isSuperseded = role === "both" && this.#contenders.has(found);
+      const found = await retry(() => this.#read("majority", role, this.#all));
+      if (found.includes(side)) continue;
+      const isSuperseded =
+        role === "both" && this.#mode !== "siblings" && this.#contenders.has(found[0]);
       evidence[isSuperseded ? "supersededWrites" : "lostWrites"] =
         `the ${side} side wrote '${side}', and all replicas together return ${shown(found)}`;
     }
@@ -97,14 +104,19 @@ export class Probe {
     return { behaviour, evidence };
   }
 
+  /** A strong bucket takes no quorum from a request. */
+  get #all(): "all" | undefined {
+    return this.#mode === "strong" ? undefined : "all";
+  }
+
   /** The sides whose write to their own key was acknowledged. */
   get #writers(): readonly Side[] {
     return this.#acknowledged.filter(({ role }) => role !== "both").map(({ side }) => side);
   }
 
-  #checkRecency(read: { reader: Side; writer: Side; found: string | undefined }): void {
+  #checkRecency(read: { reader: Side; writer: Side; found: readonly string[] }): void {
     const { reader, writer, found } = read;
-    if (found === writer) return;
+    if (found.includes(writer)) return;
     this.#evidence.staleReads ??= `the ${writer} side wrote '${writer}', and the ${reader} side then read ${shown(found)}`;
   }
 
@@ -118,9 +130,10 @@ export class Probe {
     throw new KvError("parameter-invalid", `${node} is a replica of none of the keys tried`);
   }
 
-  async #read(side: Side, role: KeyRole, r?: "all"): Promise<string | undefined> {
+  async #read(side: Side, role: KeyRole, r?: "all"): Promise<readonly string[]> {
     const key = this.#keys.get(role) ?? role;
-    return (await this.#modules.clients[side].get(key, { ...this.#options, r })).text();
+    const read = await this.#modules.clients[side].get(key, { ...this.#options, r });
+    return (read.kind === "siblings" ? read.siblings : [read]).flatMap((it) => it.text() ?? []);
   }
 
   async #write(side: Side, role: KeyRole): Promise<void> {
@@ -146,6 +159,6 @@ async function attempt<T>(request: Promise<T>): Promise<T | KvError> {
   }
 }
 
-function shown(value: string | undefined): string {
-  return value === undefined ? "no value" : `'${value}'`;
+function shown(values: readonly string[]): string {
+  return values.map((value) => `'${value}'`).join(" and ") || "no value";
 }

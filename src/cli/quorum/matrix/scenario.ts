@@ -8,7 +8,14 @@ import { errorLine, type Output } from "../../output/output.ts";
 import { endpointsOf, type EndpointFlags } from "../../settings/global-flags.ts";
 import { Probe, type Observation } from "./probe.ts";
 import { awaitHealed, awaitPartition, chooseSides, retry } from "./sides.ts";
-import { contradictionsOf, N, PAIRS, predict, type Behaviour, type Pair } from "./theory.ts";
+import {
+  contradictionsOf,
+  pairsOf,
+  predict,
+  type Behaviour,
+  type Pair,
+  type Shape,
+} from "./theory.ts";
 
 /** Its JSON form is stable. */
 export interface MatrixRow extends Pair, Pick<Observation, "evidence"> {
@@ -24,6 +31,7 @@ export interface Matrix {
 }
 
 export interface Scenario {
+  readonly shape: Shape;
   readonly connection: EndpointFlags;
   /** Its nodes are in the order of the endpoints. */
   readonly control: ClusterControl;
@@ -35,10 +43,12 @@ export interface Scenario {
 
 /** Probes one scratch bucket per R/W pair under one partition. However it ends, it heals and removes the buckets. */
 export async function runScenario(output: Output, scenario: Scenario): Promise<Matrix> {
-  const { connection, control, isTemporary, signal, timeoutMs } = scenario;
+  const { connection, control, isTemporary, shape, signal, timeoutMs } = scenario;
+  const { n, mode } = shape;
+  const pairs = pairsOf(shape);
   const options = { signal, timeoutMs };
   await using admin = await openClient(connection);
-  const sides = await chooseSides(admin, endpointsOf(connection), options);
+  const sides = await chooseSides(admin, endpointsOf(connection), { ...options, n });
   const isolated = sides.nodes.minority.id;
   // One node and one attempt, so that a result describes that side only.
   const open = (endpoints: string) => openClient({ ...connection, endpoints }, { attemptsMax: 1 });
@@ -51,17 +61,24 @@ export async function runScenario(output: Output, scenario: Scenario): Promise<M
   const prefix = `test-matrix-${randomBytes(4).toString("hex")}`;
   const buckets: string[] = [];
   try {
-    await output.note(`creating ${PAIRS.length} scratch buckets, ${prefix}-*`);
+    await output.note(
+      `creating ${pairs.length} scratch bucket${pairs.length === 1 ? "" : "s"}, ${prefix}-*`,
+    );
     const probes: { readonly pair: Pair; readonly probe: Probe }[] = [];
-    for (const pair of PAIRS) {
+    for (const pair of pairs) {
       signal.throwIfAborted();
       const bucket = `${prefix}-r${pair.r}w${pair.w}`;
-      const properties = { mode: "lww", n: N, ...pair, readRepair: "blocking" };
+      const properties = {
+        mode,
+        n,
+        ...(mode !== "strong" && { ...pair, readRepair: "blocking" }),
+        ...(mode === "siblings" && { blindWrites: "sibling" }),
+      };
       buckets.push(bucket);
       // Not interrupted: the removal could otherwise overtake the creation.
       await configurer.admin.putBucket(bucket, properties, { timeoutMs: CHANGE_MS_MAX });
       const probe = new Probe(
-        { ...options, bucket },
+        { ...options, bucket, mode },
         { clients: { majority, minority }, retry: (request) => retry(request, signal) },
       );
       probes.push({ pair, probe });
@@ -76,7 +93,7 @@ export async function runScenario(output: Output, scenario: Scenario): Promise<M
     await output.note("healing, and reading back every acknowledged write");
     await control.healAll();
     await awaitHealed(admin, sides, options);
-    const rows = probes.map(async ({ pair, probe }) => rowOf(pair, await probe.verify()));
+    const rows = probes.map(async ({ pair, probe }) => rowOf(pair, shape, await probe.verify()));
     return { isolated, rows: await Promise.all(rows) };
   } finally {
     try {
@@ -88,8 +105,12 @@ export async function runScenario(output: Output, scenario: Scenario): Promise<M
   }
 }
 
-function rowOf(pair: Pair, { behaviour: observed, evidence }: Observation): MatrixRow {
-  const predicted = predict(pair);
+function rowOf(
+  pair: Pair,
+  shape: Shape,
+  { behaviour: observed, evidence }: Observation,
+): MatrixRow {
+  const predicted = predict(pair, shape);
   const contradictions = contradictionsOf(observed, predicted);
   return { ...pair, observed, predicted, contradictions, evidence };
 }

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { RequestOptions } from "../../../client/calls/call-options.ts";
 import type { ClusterStatus, KvClient } from "../../../client/client.ts";
 import { CliError, EXIT, isTransient } from "../../exit-code.ts";
-import { N, type Side } from "./theory.ts";
+import { MEMBERS_MIN, type Side } from "./theory.ts";
 
 /** The 8 s of the configuration lease, and a margin. Until it expires, the minority still serves some reads. */
 const LEASE_EXPIRY_MS = 8_500;
@@ -21,15 +21,16 @@ export interface Sides {
 export async function chooseSides(
   client: KvClient,
   endpoints: readonly string[],
-  options: RequestOptions,
+  { n, ...options }: RequestOptions & { readonly n: number },
 ): Promise<Sides> {
+  const membersMin = Math.max(n, MEMBERS_MIN);
   const statuses = await Promise.all(endpoints.map((one) => client.admin.cluster(one, options)));
   const members = statuses.flatMap((status, at) =>
     status.role === "coordinator" ? [] : [{ id: status.node, endpoint: endpoints[at] ?? "", at }],
   );
   const [majority, minority] = [members[0], members.at(-1)];
-  if (statuses.some(({ members: { length } }) => length < N)) {
-    throw new CliError(EXIT.usage, `the matrix needs a cluster of at least ${N} members`);
+  if (statuses.some(({ members: { length } }) => length < membersMin)) {
+    throw new CliError(EXIT.usage, `the matrix needs a cluster of at least ${membersMin} members`);
   }
   if (majority === undefined || minority === undefined || majority.id === minority.id) {
     throw new CliError(EXIT.usage, "--endpoints must name at least two members, one for each side");

@@ -1,23 +1,32 @@
 /**
- * What docs/reference/consistency.md predicts for three replicas, one of which is partitioned from the others. The rules are
- * restated here instead of imported from core/quorum, so that a bug there does not change the prediction too.
+ * What docs/reference/consistency.md predicts for N replicas, one of which is partitioned from all other members. The
+ * rules are restated here instead of imported from core/quorum, so that a bug there does not change the prediction too.
  */
-export const N = 3;
+import type { Mode } from "../../../core/buckets/bucket.ts";
+
+/** With fewer, neither side of the partition would have a majority of the members. */
+export const MEMBERS_MIN = 3;
 
 export const SIDES = ["majority", "minority"] as const;
 export type Side = (typeof SIDES)[number];
 
-const REACHABLE: Readonly<Record<Side, number>> = { majority: N - 1, minority: 1 };
+/** What all buckets of one matrix have in common. */
+export interface Shape {
+  readonly n: number;
+  readonly mode: Mode;
+}
 
 export interface Pair {
   readonly r: number;
   readonly w: number;
 }
 
-export const PAIRS: readonly Pair[] = Array.from({ length: N * N }, (_, at) => ({
-  r: Math.floor(at / N) + 1,
-  w: (at % N) + 1,
-}));
+/** A strong bucket always uses majorities. */
+export function pairsOf({ n, mode }: Shape): readonly Pair[] {
+  const majority = Math.floor(n / 2) + 1;
+  if (mode === "strong") return [{ r: majority, w: majority }];
+  return Array.from({ length: n * n }, (_, at) => ({ r: Math.floor(at / n) + 1, w: (at % n) + 1 }));
+}
 
 /** What happens to a bucket with one R and W. Its JSON form is stable. */
 export interface Behaviour {
@@ -34,12 +43,11 @@ export interface Behaviour {
 }
 
 /** Anomalies are true where the settings allow them. */
-export function predict(pair: Pair): Behaviour {
-  const { r, w } = pair;
-  const overlaps = r + w > N;
+export function predict({ r, w }: Pair, { n, mode }: Shape): Behaviour {
+  const overlaps = r + w > n;
   // Overlapping quorums need the configuration lease, which only the majority can renew.
   const serves = (side: Side, needed: number): boolean =>
-    REACHABLE[side] >= needed && (side === "majority" || !overlaps);
+    side === "majority" ? needed <= n - 1 : needed === 1 && !overlaps;
   // Their writes also need the timestamp query phase to reach as many replicas as a read.
   const writeNeeds = overlaps ? Math.max(r, w) : w;
   return {
@@ -48,16 +56,16 @@ export function predict(pair: Pair): Behaviour {
     minorityReads: serves("minority", r),
     minorityWrites: serves("minority", writeNeeds),
     staleReads: !overlaps,
-    supersededWrites: SIDES.every((side) => serves(side, writeNeeds)),
+    supersededWrites: mode === "lww" && SIDES.every((side) => serves(side, writeNeeds)),
     lostWrites: false,
   };
 }
 
 /** Whether the majority can read only keys on which its replicas agree, because a blocking repair needs more of them. */
-export function readsNeedAgreement({ r, w }: Pair): boolean {
+export function readsNeedAgreement({ r, w }: Pair, { n }: Shape): boolean {
   // A read of one replica sees no disagreement.
-  if (r === 1 || r > REACHABLE.majority) return false;
-  return Math.max(r, w, N - r + 1) > REACHABLE.majority;
+  if (r === 1 || r > n - 1) return false;
+  return Math.max(r, w, n - r + 1) > n - 1;
 }
 
 const ANOMALIES: ReadonlySet<keyof Behaviour> = new Set([

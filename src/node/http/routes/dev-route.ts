@@ -22,14 +22,8 @@ export async function handleDev(
   exchange: Exchange,
   { dev, view, workers }: RouteModules,
 ): Promise<void> {
-  const { request, access } = exchange;
-  access.authorize({ role: "operator" });
-  const { path, query } = splitTarget(request.url ?? "");
-  parseQuery(query, "plain");
-  checkKvHeaders(request);
-  rejectConditionalHeaders(request, "write");
-  const action = actionOf(await readJson(exchange, "request-invalid"));
-  const id = path.slice(PATH.length);
+  const action = actionOf(await readDevRequest(exchange));
+  const id = splitTarget(exchange.request.url ?? "").path.slice(PATH.length);
   const known = dev.all?.map(({ node }) => node) ?? [];
   if (!known.includes(id)) {
     const detail = `kv dev runs ${known.join(", ")}, but not '${id.slice(0, 80)}'`;
@@ -50,6 +44,16 @@ export async function handleDev(
     exchange.onceSent(runDeferred);
   }
   exchange.respond(204, []);
+}
+
+/** Checks a request to a route of `kv dev`. @returns its body */
+export async function readDevRequest(exchange: Exchange): Promise<unknown> {
+  const { request, access } = exchange;
+  access.authorize({ role: "operator" });
+  parseQuery(splitTarget(request.url ?? "").query, "plain");
+  checkKvHeaders(request);
+  rejectConditionalHeaders(request, "write");
+  return readJson(exchange, "request-invalid");
 }
 
 function actionOf(body: unknown): (typeof ACTIONS)[number] {

@@ -30,7 +30,8 @@ export async function showNodes(
     caller === ANYBODY
       ? undefined
       : { name: caller.name, role: caller.role, requestsPerSecond: caller.requestsPerSecond };
-  const text = utf8(`${JSON.stringify({ node: view.id, user, nodes, dev: dev.all ?? null })}\n`);
+  const ofDev = { dev: dev.all ?? null, devNetwork: dev.all && dev.network };
+  const text = utf8(`${JSON.stringify({ node: view.id, user, nodes, ...ofDev })}\n`);
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
   // Open consoles poll this route, and the response compresses well.
   const coding = codingFor(exchange.request);

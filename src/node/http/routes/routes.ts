@@ -2,6 +2,7 @@ import { handleBatch } from "./batch-route.ts";
 import { handleBucket, handleBuckets, showUsage } from "./bucket-routes.ts";
 import { handleChanges } from "./changes-route.ts";
 import { profileHandler, showActivity, showDebugState } from "./debug-routes.ts";
+import { handleDevNetwork } from "./dev-network-route.ts";
 import { handleDev } from "./dev-route.ts";
 import { handleKey } from "./key-routes.ts";
 import { handleList } from "./list-route.ts";
@@ -27,7 +28,7 @@ import {
 } from "./maintenance-routes.ts";
 import { handleAtomicRead, handleTransaction } from "./transaction-routes.ts";
 import { KEY_METHODS } from "../../../core/key-operations.ts";
-import type { Route } from "./route.ts";
+import type { Route, RouteModules } from "./route.ts";
 import { exportUsers, handleUsers } from "./user-routes.ts";
 
 const READ = ["GET", "HEAD"] as const;
@@ -73,13 +74,8 @@ export const ROUTES: readonly Route[] = [
   { path: "/v1/plan", methods: ["GET", "HEAD", "POST", "DELETE"], handle: handlePlan },
   { path: "/v1/plan/limit", methods: [...READ, "PUT"], handle: handleTransferLimit },
   { path: "/v1/upgrade/{release}", methods: ["PUT"], handle: handleUpgrade },
-  {
-    path: "/v1/dev/{node}",
-    methods: ["POST"],
-    handle: handleDev,
-    // Only on the nodes of a local cluster that `kv dev` runs.
-    isEnabled: ({ dev }) => dev.all !== undefined,
-  },
+  { path: "/v1/dev-network", methods: ["POST"], handle: handleDevNetwork, isEnabled: isDev },
+  { path: "/v1/dev/{node}", methods: ["POST"], handle: handleDev, isEnabled: isDev },
   { path: "/v1/batch", methods: ["POST"], handle: handleBatch, isForWorkers: true },
   { path: "/v1/transaction", methods: ["POST"], handle: handleTransaction, isForWorkers: true },
   { path: "/v1/transaction/read", methods: ["POST"], handle: handleAtomicRead, isForWorkers: true },
@@ -125,4 +121,9 @@ export function routeOf(url: string): Route | undefined {
   }
   const queryAt = url.indexOf("?");
   return BY_PATH.get(queryAt < 0 ? url : url.slice(0, queryAt));
+}
+
+/** Whether the node is one of a local cluster that `kv dev` runs. */
+function isDev({ dev }: RouteModules): boolean {
+  return dev.all !== undefined;
 }

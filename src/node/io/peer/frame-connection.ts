@@ -20,6 +20,12 @@ interface LargeFrame {
   readonly bytes: Uint8Array;
 }
 
+/** The directions of a connection that carry nothing. */
+export interface CutDirections {
+  readonly inbound: boolean;
+  readonly outbound: boolean;
+}
+
 interface FrameHandler {
   /** Bytes have arrived, perhaps only a part of a frame. */
   onBytes?(): void;
@@ -49,6 +55,7 @@ export class FrameConnection {
   #isFlushScheduled = false;
   #isReadingPaused = false;
   #isDeliveryHeld = false;
+  #cuts: CutDirections = { inbound: false, outbound: false };
   #isClosed = false;
 
   /**
@@ -125,6 +132,18 @@ export class FrameConnection {
     await wait;
     this.#isDeliveryHeld = false;
     this.#deliverFrames();
+  }
+
+  /**
+   * Simulates a network partition. As with TCP, the bytes of a cut direction arrive when it is restored, unless the
+   * connection has closed by then. The dialler closes it after `peerSilenceMs`, which limits what is held.
+   */
+  setCuts(cuts: CutDirections): void {
+    const before = this.#cuts;
+    this.#cuts = cuts;
+    if (cuts.outbound && !before.outbound) this.#socket.cork();
+    if (!cuts.outbound && before.outbound) this.#socket.uncork();
+    if (!cuts.inbound && before.inbound) this.#deliverFrames();
   }
 
   destroy(reason: string): void {
@@ -205,13 +224,14 @@ export class FrameConnection {
 
   #receive(chunk: Uint8Array): void {
     if (this.#isClosed) return;
-    this.#handler.onBytes?.();
+    if (!this.#cuts.inbound) this.#handler.onBytes?.();
     this.#splitter.push(chunk);
     this.#deliverFrames();
   }
 
   /** Delivers the frames that are complete, until the connection is paused. */
   #deliverFrames(): void {
+    if (this.#cuts.inbound) return;
     try {
       while (!this.#isReadingPaused && !this.#isDeliveryHeld && !this.#isClosed) {
         const frame = this.#splitter.next();

@@ -37,6 +37,7 @@ import {
   UPGRADE_PROTOCOL,
   type PeerIdentity,
 } from "./handshake.ts";
+import { untilNoneMissing, type LinkCuts } from "./link-cuts.ts";
 import { nodeInfoHeaders, nodeInfoIn } from "./node-info-headers.ts";
 import { addressHeaders, addressIn } from "./member-addresses.ts";
 import type { ReachablePeer } from "./peer-link.ts";
@@ -76,6 +77,7 @@ export interface PeerListenerOptions {
 
 interface PeerListenerModules extends BaseModules, DialModules {
   readonly handler: RequestHandler;
+  readonly cuts?: LinkCuts | undefined;
   /** Called when a non-member shows that this node's member list may be outdated; see `#hasLaterEpoch`. */
   readonly onLaterEpoch?: (() => void) | undefined;
   /** Called when a peer has authenticated, which shows that it is up, with its advertised and source address. */
@@ -115,6 +117,10 @@ export class PeerListener {
   readonly #challenges = new WeakMap<Socket, string>();
   readonly #connections = new Map<NodeId, Inbound>();
   readonly #sockets = new Set<Socket>();
+  /** The handshakes that wait for a cut link, each with the function that tries it again. */
+  readonly #heldHandshakes = new Map<Socket, () => void>();
+  /** The workers that were connected when their link was cut. */
+  readonly #cutWorkers = new Set<NodeId>();
   /** Each member's last refusal that its node info caused, for the method `recentRefusalOf`. */
   readonly #nodeInfoRefusals = new Map<NodeId, PastRefusal>();
   /** The peers that may connect; none once this node has left the cluster. */
@@ -152,6 +158,7 @@ export class PeerListener {
     // With TLS the requests come on another socket, which needs a listener of its own.
     this.#server.on("secureConnection", (socket: Socket) => socket.on("error", () => {}));
     this.#server.on("request", (request, response) => this.#challenge(request, response));
+    modules.cuts?.watch(() => this.#applyCuts());
     this.#server.on("upgrade", (request, stream, head) => {
       // A dialler sends no body. While one is incomplete, Node.js 26 passes a wrapper of the socket, which repeats the
       // socket's errors and would end the process.
@@ -220,8 +227,34 @@ export class PeerListener {
     await closed;
   }
 
+  /** Resolves when the workers of restored links are back. They do not hear of a heal, so they dial only after their backoff. */
+  async #applyCuts(): Promise<void> {
+    const { cuts } = this.#modules;
+    if (cuts === undefined) return;
+    for (const [peer, { connection }] of this.#connections) connection.setCuts(cuts.of(peer));
+    for (const retry of this.#heldHandshakes.values()) retry();
+    const restored = [...this.#cutWorkers].filter((worker) => !this.#isCut(worker));
+    for (const worker of restored) this.#cutWorkers.delete(worker);
+    for (const peer of this.#connections.keys())
+      if (isWorkerId(peer) && this.#isCut(peer)) this.#cutWorkers.add(peer);
+    await untilNoneMissing(() => restored.some((worker) => !this.#connections.has(worker)));
+  }
+
+  #isCut(peer: string): boolean {
+    const cuts = this.#modules.cuts?.of(peer);
+    return cuts !== undefined && (cuts.inbound || cuts.outbound);
+  }
+
   /** The first request of the handshake. A sender with a later epoch gets a challenge although it is not a member. */
   #challenge(request: IncomingMessage, response: ServerResponse): void {
+    const { headers, socket } = request;
+    if (this.#isCut(String(headers["kv-peer-from"]))) {
+      if (!this.#heldHandshakes.has(socket))
+        socket.once("close", () => this.#heldHandshakes.delete(socket));
+      this.#heldHandshakes.set(socket, () => this.#challenge(request, response));
+      return;
+    }
+    this.#heldHandshakes.delete(socket);
     const refusal = this.#hasLaterEpoch(request) ? undefined : this.#checkHandshake(request);
     if (refusal !== undefined) {
       response.writeHead(403, { [REFUSAL_HEADER]: encodeURIComponent(refusal) }).end();
@@ -379,7 +412,7 @@ export class PeerListener {
     { run, nodeInfo }: { run: string; nodeInfo: NodeInfo | undefined },
     socket: Socket,
   ): void {
-    const { clock, handler, telemetry } = this.#modules;
+    const { clock, cuts, handler, telemetry } = this.#modules;
     this.#loggedRefusals.delete(peer);
     this.#connections.get(peer)?.connection.destroy("the peer connected again");
     const { payloadBytesMax, peerQueueBytesMax } = this.#options;
@@ -409,6 +442,8 @@ export class PeerListener {
       },
     });
     this.#connections.set(peer, { connection, run, nodeInfo });
+    // The link may have been cut during the handshake.
+    if (cuts !== undefined) connection.setCuts(cuts.of(peer));
     if (!isCoordinator(nodeInfo)) return;
     this.#exemptWorkersFromLimit();
     socket.setTimeout(COORDINATOR_SILENCE_MS, () =>

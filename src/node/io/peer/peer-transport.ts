@@ -17,6 +17,7 @@ import type {
 } from "../../../ports/transport.ts";
 import type { Certificates } from "../certificates.ts";
 import type { PeerIdentity } from "./handshake.ts";
+import type { LinkCuts } from "./link-cuts.ts";
 import {
   PeerLink,
   type DnsModules,
@@ -48,6 +49,8 @@ interface PeerTransportModules extends BaseModules, BacklogModules, DnsModules {
   readonly gate?:
     | { readonly own: Authentication; onPeer(peer: NodeId, its: Authentication | undefined): void }
     | undefined;
+  /** Only under `kv dev`. */
+  readonly cuts?: LinkCuts | undefined;
   /** Undefined: peers talk without TLS. */
   readonly certificates?: Certificates | undefined;
 }
@@ -113,6 +116,10 @@ export class PeerTransport implements Transport {
     const linkTo = (peer: ReachablePeer): PeerLink =>
       new PeerLink({ ...options, ownAddress, peer }, { ...modules, onAddresses, onConnected });
     this.#opened = { listener, linkTo };
+    // A restored link need not wait for its backoff.
+    this.#modules.cuts?.watch(() => {
+      for (const link of this.#links.values()) link.dial();
+    });
     this.reach(events.layout().members);
   }
 

@@ -33,6 +33,8 @@ interface Missed {
 }
 
 interface HintsModules extends RepairModules {
+  /** See `Environment.isRepairPaused`. */
+  readonly isRepairPaused?: (() => boolean) | undefined;
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   /** Reports to the peer that it has missed writes. @returns whether it will find them with its Merkle trees */
   readonly notifyBehind: (peer: NodeId) => Promise<boolean>;
@@ -57,6 +59,7 @@ export class Hints extends Worker {
     super(modules.clock, {
       run: () => this.#round(),
       isDisabled: options.antiEntropyKeysPerSecond === 0,
+      isHeld: modules.isRepairPaused,
     });
     const perSecond = (): number => RATE_FACTOR * baseKeysPerSecond(options);
     this.#pacer = new Pacer(this, {

@@ -41,6 +41,8 @@ const TIME_SLICE_MS = { min: 2_000, max: 300_000 };
 const TIME_SLICE_ATTEMPTS_MAX = 3;
 
 interface ScrubModules extends RepairModules, ResumableScanModules {
+  /** See `Environment.isRepairPaused`. */
+  readonly isRepairPaused?: (() => boolean) | undefined;
   /**
    * Encloses a time slice. `open` notes the members' state; `close` flushes them, and says whether the time slice
    * counts.
@@ -142,6 +144,7 @@ export class Scrub extends Worker {
       firstMs: 0,
       everyMs: options.antiEntropyEveryMs,
       isDisabled: options.antiEntropyKeysPerSecond === 0,
+      isHeld: modules.isRepairPaused,
     });
     this.#modules = modules;
     this.#repairs = new Repairs(modules);

@@ -50,6 +50,8 @@ const PARTITION_FAILURES: ReadonlySet<string> = new Set([
 type Urgency = "routine" | "requested" | "urgent";
 
 interface TreeExchangeModules extends Omit<RecordPullerModules, "isEnded" | "reader"> {
+  /** See `Environment.isRepairPaused`. */
+  readonly isRepairPaused?: (() => boolean) | undefined;
   readonly transport: Pick<WatchedTransport, "probe" | "send">;
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
 }
@@ -85,6 +87,8 @@ export class TreeExchange extends Worker {
   /** The peers that have writes that this node has missed. While there is one, this node reports `isBehind`. */
   readonly #peersAhead = new Set<NodeId>();
   readonly #pacer: Pacer;
+  /** The last round that an operator has requested. */
+  #requestedRound = 0;
   #begunRound = 0;
   #completedRound = 0;
   #repairedKeysTotal = 0;
@@ -105,7 +109,10 @@ export class TreeExchange extends Worker {
     options: AntiEntropyOptions & { readonly requestTimeoutMaxMs: number },
     modules: TreeExchangeModules,
   ) {
-    super(modules.clock, { run: () => this.#run() });
+    super(modules.clock, {
+      run: () => this.#run(),
+      isHeld: () => modules.isRepairPaused?.() === true && this.#requestedRound <= this.#begunRound,
+    });
     this.#options = options;
     this.#modules = modules;
     // A rate of 0 disables the automatic rounds. One that an operator requests then has no rate limit.
@@ -167,6 +174,7 @@ export class TreeExchange extends Worker {
   /** Starts a round now, or after the running one. @returns its number */
   runNow(): number {
     const round = this.#begunRound + 1;
+    this.#requestedRound = round;
     this.#urgency = "requested";
     this.wake();
     return round;

@@ -1,7 +1,8 @@
 import type { ClusterStatus } from "../../../client/calls/cluster-status.ts";
 import { majority } from "../../../core/buckets/bucket.ts";
+import { areApart, devNameOf } from "../../../core/membership/dev-network.ts";
 import { LATE_PEER } from "../../../core/membership/failure-detector.ts";
-import type { NodeReport } from "./nodes-response.ts";
+import type { NodeReport, Nodes } from "./nodes-response.ts";
 import type { DevNodeView } from "../../../ports/dev-nodes.ts";
 
 export interface NodeState {
@@ -12,9 +13,23 @@ export interface NodeState {
 const READY: NodeState = { word: "Ready", tone: "good" };
 const NOT_READY: NodeState = { word: "Not ready", tone: "warn" };
 
+/**
+ * Whether `kv dev` has cut a running node from the one that serves the page, which therefore cannot tell its state.
+ */
+export function isPartitioned(id: string, { node, dev, devNetwork }: Partial<Nodes>): boolean {
+  const name = devNameOf(id);
+  const isRunning = dev?.some((it) => it.node === name && it.state === "running") === true;
+  return isRunning && devNetwork !== undefined && areApart(devNetwork, devNameOf(node ?? ""), name);
+}
+
 /** @param dev the state of the node's process in `kv dev` */
-export function nodeStateOf({ state, status }: NodeReport, dev?: DevNodeView): NodeState {
+export function nodeStateOf(
+  { node, state, status }: NodeReport,
+  dev?: DevNodeView,
+  response: Partial<Nodes> = {},
+): NodeState {
   if (dev?.state === "paused") return { word: "Paused", tone: "bad" };
+  if (isPartitioned(node, response)) return { word: "Partitioned", tone: "bad" };
   if (state === "unreachable") return { word: "Down", tone: "bad" };
   // Nodes of earlier releases report no detailed status.
   if (status === null) return state === "ready" ? READY : NOT_READY;

@@ -1,5 +1,6 @@
 import type { ClusterStatus } from "../../../client/calls/cluster-status.ts";
 import type { User } from "../../../core/access/users.ts";
+import type { DevNetwork } from "../../../core/membership/dev-network.ts";
 import type { ProcessView } from "../../../ports/node-view.ts";
 import type { Traffic } from "../../../ports/debug.ts";
 import type { DevNodeView } from "../../../ports/dev-nodes.ts";
@@ -28,6 +29,8 @@ export interface Nodes {
   readonly nodes: readonly NodeReport[];
   /** Null unless `kv dev` runs these nodes. */
   readonly dev: readonly DevNodeView[] | null;
+  /** Absent unless `kv dev` runs these nodes. */
+  readonly devNetwork?: DevNetwork;
 }
 
 /**

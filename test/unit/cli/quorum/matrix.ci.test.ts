@@ -7,7 +7,7 @@ import { describe, expect, test } from "vitest";
 import { Probe, type ProbeClient } from "../../../../src/cli/quorum/matrix/probe.ts";
 import {
   contradictionsOf,
-  PAIRS,
+  pairsOf,
   predict,
   readsNeedAgreement,
   type Pair,
@@ -18,30 +18,51 @@ import { FakeNode } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
+const LWW = { n: 3, mode: "lww" } as const;
+
 // "12" stands for R=1 W=2.
 test("the predicted availability and anomalies of each (R, W) pair in a network partition match the docs (N=3)", () => {
   const pairsWhere = (holds: (pair: Pair) => boolean): string =>
-    PAIRS.filter(holds)
+    pairsOf(LWW)
+      .filter(holds)
       .map(({ r, w }) => `${r}${w}`)
       .join(" ");
-  expect(pairsWhere((pair) => predict(pair).majorityReads)).toBe("11 12 13 21 22 23");
-  expect(pairsWhere((pair) => predict(pair).majorityWrites)).toBe("11 12 21 22");
-  expect(pairsWhere((pair) => predict(pair).minorityReads)).toBe("11 12");
-  expect(pairsWhere((pair) => predict(pair).minorityWrites)).toBe("11 21");
-  expect(pairsWhere((pair) => predict(pair).staleReads)).toBe("11 12 21");
-  expect(pairsWhere((pair) => predict(pair).supersededWrites)).toBe("11 21");
-  expect(pairsWhere((pair) => predict(pair).lostWrites)).toBe("");
+  expect(pairsWhere((pair) => predict(pair, LWW).majorityReads)).toBe("11 12 13 21 22 23");
+  expect(pairsWhere((pair) => predict(pair, LWW).majorityWrites)).toBe("11 12 21 22");
+  expect(pairsWhere((pair) => predict(pair, LWW).minorityReads)).toBe("11 12");
+  expect(pairsWhere((pair) => predict(pair, LWW).minorityWrites)).toBe("11 21");
+  expect(pairsWhere((pair) => predict(pair, LWW).staleReads)).toBe("11 12 21");
+  expect(pairsWhere((pair) => predict(pair, LWW).supersededWrites)).toBe("11 21");
+  expect(pairsWhere((pair) => predict(pair, LWW).lostWrites)).toBe("");
   // Here the majority can read only keys on which its replicas agree, because read repair needs all three.
-  expect(pairsWhere(readsNeedAgreement)).toBe("23");
+  expect(pairsWhere((pair) => readsNeedAgreement(pair, LWW))).toBe("23");
+});
+
+test("the predictions follow N and the mode", () => {
+  const five = { n: 5, mode: "siblings" } as const;
+  expect(pairsOf(five)).toHaveLength(25);
+  expect(predict({ r: 4, w: 1 }, five)).toMatchObject({
+    majorityReads: true,
+    minorityWrites: true,
+    staleReads: true,
+    supersededWrites: false,
+  });
+  expect(predict({ r: 5, w: 1 }, five)).toMatchObject({
+    majorityWrites: false,
+    minorityWrites: false,
+    staleReads: false,
+  });
+  expect(pairsOf({ n: 4, mode: "strong" })).toEqual([{ r: 3, w: 3 }]);
 });
 
 test("a prediction is contradicted if reads fail unexpectedly, but not if a possible stale read does not occur", () => {
-  const predicted = predict({ r: 1, w: 1 });
+  const predicted = predict({ r: 1, w: 1 }, LWW);
   const observed = { ...predicted, staleReads: false, minorityReads: false };
   expect(contradictionsOf(observed, predicted)).toEqual(["minorityReads"]);
 });
 
 interface Store {
+  readonly mode?: "lww" | "siblings";
   /** The error of every request on the minority side. */
   readonly minorityError?: ErrorCode;
   /** What the heal does with the minority's writes. */
@@ -49,7 +70,7 @@ interface Store {
 }
 
 /** Runs the scenario against an in-memory store whose two sides diverge during the network partition. */
-async function observe({ heal, minorityError }: Store) {
+async function observe({ heal, minorityError, mode = "lww" }: Store) {
   const shared = new Map<string, string>();
   let minorityWrites: Map<string, string> | undefined;
   let atPartition = new Map<string, string>();
@@ -72,7 +93,7 @@ async function observe({ heal, minorityError }: Store) {
     } as unknown as ProbeClient;
   };
   const clients = { majority: clientOf("majority"), minority: clientOf("minority") };
-  const probe = new Probe({}, { clients, retry: (request) => request() });
+  const probe = new Probe({ mode }, { clients, retry: (request) => request() });
   await probe.prepare("n3");
   atPartition = new Map(shared);
   minorityWrites = new Map();
@@ -90,18 +111,23 @@ describe("the network partition scenario of kv test matrix", () => {
   });
 
   test("reports a write that last-write-wins discards as superseded, not lost", async () => {
-    expect((await observe({ heal: "merges" })).behaviour).toEqual(predict({ r: 1, w: 1 }));
+    expect((await observe({ heal: "merges" })).behaviour).toEqual(predict({ r: 1, w: 1 }, LWW));
   });
 
   test("reports an acknowledged write that is missing after the heal as lost", async () => {
     const { behaviour, evidence } = await observe({ heal: "discards" });
-    expect(contradictionsOf(behaviour, predict({ r: 1, w: 1 }))).toEqual(["lostWrites"]);
+    expect(contradictionsOf(behaviour, predict({ r: 1, w: 1 }, LWW))).toEqual(["lostWrites"]);
     expect(evidence.lostWrites).toMatch(/minority side wrote 'minority'.* return 'initial'/);
+  });
+
+  test("reports a write that a siblings bucket discards as lost", async () => {
+    const { behaviour } = await observe({ heal: "merges", mode: "siblings" });
+    expect(behaviour).toMatchObject({ supersededWrites: false, lostWrites: true });
   });
 
   test("detects a store that serves the minority side despite R=2 W=2", async () => {
     const { behaviour } = await observe({ heal: "merges" });
-    expect(contradictionsOf(behaviour, predict({ r: 2, w: 2 }))).toEqual([
+    expect(contradictionsOf(behaviour, predict({ r: 2, w: 2 }, LWW))).toEqual([
       "minorityReads",
       "minorityWrites",
       "staleReads",
@@ -111,7 +137,7 @@ describe("the network partition scenario of kv test matrix", () => {
 
   test("records a write-unavailable error as unavailability, but throws an unrelated error", async () => {
     const { behaviour } = await observe({ heal: "merges", minorityError: "write-unavailable" });
-    expect(behaviour).toEqual(predict({ r: 2, w: 2 }));
+    expect(behaviour).toEqual(predict({ r: 2, w: 2 }, LWW));
     await expect(observe({ heal: "merges", minorityError: "forbidden" })).rejects.toThrow(KvError);
   });
 });

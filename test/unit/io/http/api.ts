@@ -18,7 +18,7 @@ import type { KnownUsers } from "../../../../src/node/http/access/known-users.ts
 import { RequestCounts } from "../../../../src/node/io/traffic/request-counts.ts";
 import { TrafficLog } from "../../../../src/node/io/traffic/traffic-log.ts";
 import { systemTelemetry, type SystemTelemetry } from "../../../../src/node/io/telemetry.ts";
-import type { DevNodes } from "../../../../src/ports/dev-nodes.ts";
+import { NO_DEV, type DevNodes } from "../../../../src/ports/dev-nodes.ts";
 import type { MemberView, NodeView } from "../../../../src/ports/node-view.ts";
 import type { Mirrors } from "../../../../src/ports/mirrors.ts";
 import type { Operations } from "../../../../src/ports/operations.ts";
@@ -213,7 +213,8 @@ const UNUSED_TELEMETRY = systemTelemetry({ level: "silent", base: {} });
 
 /** A stub of `kv dev` that runs only n1. */
 export function stubDevNodes(act: DevNodes["act"] = async () => () => undefined): DevNodes {
-  return { all: [{ node: "n1", url: "http://127.0.0.1:7080", state: "running" }], act };
+  const all = [{ node: "n1", url: "http://127.0.0.1:7080", state: "running" }] as const;
+  return { ...NO_DEV, all, act, changeNetwork: async () => void (await act("n1", "resume")) };
 }
 
 /** Sends a request on a connection that closes after the response. */

@@ -5,10 +5,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { operationLine } from "../../../../src/test-bench/checker/lines/operation-line.ts";
-import { WORKLOAD_NAMES } from "../../../../src/cli/commands/test/test-run.ts";
+import { WORKLOAD_NAMES } from "../../../../src/test-bench/workload/workload-names.ts";
 import { verdictOf } from "../../../../src/test-bench/report/report.ts";
 import { checkRun } from "../../../../src/test-bench/run/check-run.ts";
-import { TEST_WORKLOADS } from "../../../../src/test-bench/workload/workloads.ts";
+import { WORKLOADS } from "../../../../src/test-bench/workload/workloads.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import { get, put } from "../checker/support/operations.ts";
 
@@ -69,5 +69,5 @@ test("a test run that died before its first operation is inconclusive", () => {
 });
 
 test("kv test run offers every workload", () => {
-  expect(WORKLOAD_NAMES.toSorted()).toEqual([...TEST_WORKLOADS.keys()].toSorted());
+  expect(WORKLOAD_NAMES.toSorted()).toEqual([...WORKLOADS.keys()].toSorted());
 });

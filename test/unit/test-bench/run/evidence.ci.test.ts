@@ -82,6 +82,24 @@ test.each<[string, string, Operation[], Partial<FaultSpan>?]>([
     { active: { from: 2 * SECOND_NS, to: 2.1 * SECOND_NS } },
   ],
   ["the faulty node is not an endpoint", "warning", WRITES_DURING_FAULT, { witness: undefined }],
+  [
+    "only the failure detectors notice a partition",
+    "noticed",
+    WRITES_DURING_FAULT,
+    { fault: "partition", witness: undefined, isSeen: true },
+  ],
+  [
+    "no failure detector notices a partition",
+    "undecided",
+    [...WRITES_DURING_FAULT, rejected("unreachable")],
+    { fault: "partition", witness: undefined, isSeen: false },
+  ],
+  [
+    "a node that its peers miss serves writes at W=2",
+    "undecided",
+    WRITES_DURING_FAULT,
+    { isSeen: true },
+  ],
 ])(
   "if %s, the check for a fault's effect on clients gives '%s'",
   (_, expected, operations, fault = {}) => {

@@ -14,7 +14,7 @@ import { writeReport } from "../../../../src/test-bench/report/write-report.ts";
 import { checkRun } from "../../../../src/test-bench/run/check-run.ts";
 import { readBack } from "../../../../src/test-bench/workload/read-back.ts";
 import { Recorder } from "../../../../src/test-bench/workload/recorder.ts";
-import { TEST_WORKLOADS } from "../../../../src/test-bench/workload/workloads.ts";
+import { WORKLOADS } from "../../../../src/test-bench/workload/workloads.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import { apply, fails, type State } from "../checker/transactions/toy-store.ts";
@@ -67,7 +67,7 @@ function memoryStore(bug: Bug | undefined): Transactional {
 }
 
 async function run(name: string, bug?: Bug) {
-  const workload = TEST_WORKLOADS.get(name);
+  const workload = WORKLOADS.get(name);
   if (workload === undefined) throw new Error(`there is no workload ${name}`);
   const folder = temporaryFolder();
   const recorder = new Recorder(folder);

@@ -2,7 +2,12 @@ import type { ClusterStatus } from "../../../../client/calls/cluster-status.ts";
 import { LATE_PEER } from "../../../../core/membership/failure-detector.ts";
 import { resyncProgressText } from "../../../../health/progress.ts";
 import { durationText } from "../../../../health/usage-text.ts";
-import { majorityProblem, nodeStateOf, type NodeState } from "../../node/node-state.ts";
+import {
+  isPartitioned,
+  majorityProblem,
+  nodeStateOf,
+  type NodeState,
+} from "../../node/node-state.ts";
 import { unreachableReport, type Nodes } from "../../node/nodes-response.ts";
 
 export interface MemberState extends NodeState {
@@ -15,8 +20,11 @@ type Seen = ClusterStatus["members"][number];
 /** Combines a member's own status with how its peers see it. */
 export function memberStateOf(
   id: string,
-  { dev, nodes }: Pick<Nodes, "dev" | "nodes">,
+  response: Pick<Nodes, "dev" | "nodes"> & Partial<Nodes>,
 ): MemberState {
+  const { dev, nodes } = response;
+  if (isPartitioned(id, response))
+    return { word: "Partitioned", tone: "bad", why: `kv dev has cut its link to ${response.node}` };
   const others = nodes.flatMap(({ status }) =>
     status === null || status.node === id ? [] : status.members.filter((one) => one.id === id),
   );

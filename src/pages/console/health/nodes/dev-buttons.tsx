@@ -1,26 +1,37 @@
 import { signal } from "@preact/signals";
 import { useState } from "preact/hooks";
+import { devNetworkText, isCut } from "../../../../core/membership/dev-network.ts";
+import { Notice } from "../../../parts/notice.tsx";
 import { sendRequest, NoResponse } from "../../../parts/request.ts";
-import { refreshNodes } from "../../node/nodes.ts";
+import { nodes, refreshNodes } from "../../node/nodes.ts";
+import { isOperator } from "../../node/user.ts";
 import { isStale } from "../verdict/current.ts";
-import type { DevNodeView } from "../../../../ports/dev-nodes.ts";
+import type { DevAction, DevNodeView } from "../../../../ports/dev-nodes.ts";
 
-type Action = "kill" | "pause" | "resume" | "start";
+const NETWORK = "v1/dev-network";
 
 /** The error of the last action, if it failed. */
 export const devError = signal<unknown>(undefined);
 
-/** The controls for a node of `kv dev`. The buttons keep their positions, so that the keyboard focus is not lost. */
-export function DevButtons({ dev: { node, state } }: { dev: DevNodeView }) {
+interface DevButtonProps {
+  readonly label: string;
+  /** Completes the label for screen readers. */
+  readonly subject: string;
+  readonly path: string;
+  readonly body: object;
+  readonly isOff?: boolean;
+}
+
+function DevButton({ label, subject, path, body, isOff = false }: DevButtonProps) {
   const [isBusy, setBusy] = useState(false);
-  const act = async (action: Action): Promise<void> => {
+  const act = async (): Promise<void> => {
     setBusy(true);
     devError.value = undefined;
     try {
-      await sendRequest(`v1/dev/${node}`, {
+      await sendRequest(path, {
         method: "POST",
         headers: { "Content-Type": "application/json" },
-        body: JSON.stringify({ action }),
+        body: JSON.stringify(body),
       });
     } catch (error) {
       // The killed node may be the one that serves this page. The frame already reports that.
@@ -29,16 +40,34 @@ export function DevButtons({ dev: { node, state } }: { dev: DevNodeView }) {
     await refreshNodes();
     setBusy(false);
   };
-  const button = (action: Action, label: string, isOff = false) => (
+  return (
     <button
       type="button"
-      aria-label={`${label} ${node}`}
+      aria-label={`${label} ${subject}`}
       disabled={isOff || isStale.value}
       aria-busy={isBusy}
-      onClick={() => void (isBusy ? undefined : act(action))}
+      onClick={() => void (isBusy ? undefined : act())}
     >
       {label}
     </button>
+  );
+}
+
+/** The controls for a node of `kv dev`. The buttons keep their positions, so that the keyboard focus is not lost. */
+export function DevButtons({ dev: { node, state } }: { dev: DevNodeView }) {
+  const { dev, devNetwork = { cuts: [] } } = nodes.value ?? {};
+  const others = (dev ?? []).map((it) => it.node).filter((id) => id !== node);
+  const isIsolated = others.every(
+    (id) => isCut(devNetwork, { from: node, to: id }) && isCut(devNetwork, { from: id, to: node }),
+  );
+  const button = (action: DevAction, label: string, isOff = false) => (
+    <DevButton
+      label={label}
+      subject={node}
+      path={`v1/dev/${node}`}
+      body={{ action }}
+      isOff={isOff}
+    />
   );
   return (
     <div class="dev">
@@ -46,6 +75,35 @@ export function DevButtons({ dev: { node, state } }: { dev: DevNodeView }) {
       {state === "paused"
         ? button("resume", "Resume")
         : button("pause", "Pause", state === "ended")}
+      <DevButton
+        label="Isolate"
+        subject={node}
+        path={NETWORK}
+        body={{ action: "isolate", node }}
+        isOff={isIsolated}
+      />
     </div>
+  );
+}
+
+/** The faults in the network of `kv dev`, if there are any, and the button that ends them. */
+export function NetworkFaults() {
+  const { node: serving, dev, devNetwork } = nodes.value ?? {};
+  if (devNetwork === undefined || (devNetwork.cuts.length === 0 && devNetwork.repair)) return null;
+  const ids = (dev ?? []).map(({ node }) => node);
+  return (
+    <Notice tone="warn">
+      <div class="network-faults">
+        <p>
+          <strong>Network</strong> {devNetworkText(devNetwork, ids)}
+          {devNetwork.cuts.length > 0 && (
+            <span class="small soft"> (this page shows what {serving} sees)</span>
+          )}
+        </p>
+        {isOperator.value && (
+          <DevButton label="Heal" subject="the network" path={NETWORK} body={{ action: "heal" }} />
+        )}
+      </div>
+    </Notice>
   );
 }

@@ -1,5 +1,6 @@
 import type { Traffic } from "../../../../ports/debug.ts";
-import { nodeStateOf } from "../../node/node-state.ts";
+import { isPartitioned, nodeStateOf } from "../../node/node-state.ts";
+import { nodes } from "../../node/nodes.ts";
 import type { NodeReport } from "../../node/nodes-response.ts";
 import { rateText } from "../../../../health/traffic/figures.ts";
 import { total } from "../../../../health/traffic/histogram.ts";
@@ -21,10 +22,12 @@ const NAME_END = 5;
 
 export function NodeCard({ report, dev, facts, isServing }: NodeCardProps) {
   const { node, reason, status, traffic } = report;
-  const { tone, word } = nodeStateOf(report, dev);
+  const { tone, word } = nodeStateOf(report, dev, nodes.value);
   const rates = traffic === null ? [] : ratesOf(traffic);
-  // A user who has stopped a node of `kv dev` needs no explanation of why it is down.
-  const why = dev === undefined || dev.state === "running" ? (reason ?? "–") : undefined;
+  // A user who has stopped or partitioned a node of `kv dev` needs no explanation of why it is down.
+  const isExpected =
+    dev !== undefined && (dev.state !== "running" || isPartitioned(node, nodes.value ?? {}));
+  const why = isExpected ? undefined : (reason ?? "–");
   return (
     <li class={`node ${tone} ${status?.role === "coordinator" ? "dataless" : ""}`}>
       <h3 title={node} aria-label={node}>

@@ -3,7 +3,7 @@ import { Card } from "../../../parts/card.tsx";
 import { ErrorNotice } from "../../../parts/notice.tsx";
 import { nodes } from "../../node/nodes.ts";
 import { withProcesses, factsOf, columnsFor } from "./card-contents.ts";
-import { devError } from "./dev-buttons.tsx";
+import { devError, NetworkFaults } from "./dev-buttons.tsx";
 import { NodeCard } from "./node-card.tsx";
 
 /** From this many nodes on, the cards are compact. */
@@ -21,7 +21,9 @@ export function NodeCards() {
         <>Nodes {release !== undefined && <span class="small soft">release {release}</span>}</>
       }
       aside={
-        dev !== null && <span class="small soft">Local cluster: kill a node to test failover</span>
+        dev !== null && (
+          <span class="small soft">Local cluster: kill or isolate a node to test failover</span>
+        )
       }
     >
       <ul
@@ -38,6 +40,7 @@ export function NodeCards() {
           />
         ))}
       </ul>
+      <NetworkFaults />
       {devError.value !== undefined && <ErrorNotice error={devError.value} />}
     </Card>
   );

@@ -3,6 +3,7 @@ import type { Problem } from "../../../../health/report.ts";
 import { Card } from "../../../parts/card.tsx";
 import { Prose } from "../../../parts/prose.tsx";
 import { linkTo } from "../../navigation/place.ts";
+import { isPartitioned } from "../../node/node-state.ts";
 import { nodes } from "../../node/nodes.ts";
 import { health } from "./current.ts";
 import type { DevNodeView } from "../../../../ports/dev-nodes.ts";
@@ -47,6 +48,16 @@ function Finding({ problem }: { problem: Problem }) {
   const { advice, node, what } = problem;
   const stopped = nodes.value?.dev?.find((dev) => dev.node === node && dev.state !== "running");
   if (stopped !== undefined) return <Stopped dev={stopped} />;
+  if (typeof node === "string" && isPartitioned(node, nodes.value ?? {})) {
+    return (
+      <li>
+        <h3>
+          {node} is partitioned from {nodes.value?.node}
+        </h3>
+        <p>Clients still reach it. Click Heal below the nodes, and it catches up automatically.</p>
+      </li>
+    );
+  }
   return (
     <li>
       <h3>

@@ -1,6 +1,6 @@
-import { shuffled } from "../../../src/simulation/adapters/shuffled.ts";
-import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
-import type { Link } from "../../../src/test-bench/links/links.ts";
+import { shuffled } from "../../simulation/adapters/shuffled.ts";
+import type { SeededRng } from "../../simulation/adapters/seeded-rng.ts";
+import type { Link } from "./links.ts";
 
 /** Which links a fault cuts, and how reports describe it. */
 export interface Grudge {
@@ -29,6 +29,8 @@ export const GRUDGES = {
     const reach = Math.ceil((ids.length >> 1) / 2);
     const isNear = (i: number, j: number): boolean => {
       const distance = Math.abs(i - j);
+      // A closed ring of three would cut nothing, so its ends stay apart.
+      if (ring.length <= 3) return distance < ring.length - 1;
       return Math.min(distance, ring.length - distance) <= reach;
     };
     const links = ring.flatMap((from, i) =>
