@@ -1256,6 +1256,38 @@ paths:
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
         "503": { $ref: "#/components/responses/Problem503" }
+  /v1/dev-network:
+    parameters:
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+    post:
+      operationId: changeDevNetwork
+      tags: [operators]
+      summary: Partition or heal the network between the nodes that `kv dev` runs
+      description: |
+        Only nodes started by `kv dev` have this path; other nodes return 404. Clients still reach every node. Requires
+        the role `operator`.
+      parameters:
+        - $ref: "#/components/parameters/ContentDigest"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: "#/components/schemas/DevNetworkChange" }
+      responses:
+        "200": { $ref: "#/components/responses/DevNetwork" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "413": { $ref: "#/components/responses/Problem413" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/errors/{code}:
     parameters:
       - $ref: "#/components/parameters/Code"
@@ -2731,6 +2763,18 @@ components:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }
+    DevNetwork:
+      description: |
+        The network after the change. Every running node has applied it, and the members have had up to three seconds to
+        reconnect over the restored links.
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/DevNetwork" }
     Removed:
       description: The bucket was removed, by this request or an earlier one
       headers:
@@ -3627,6 +3671,50 @@ components:
             `kill` simulates a crash (SIGKILL). `pause` simulates a hung machine (SIGSTOP) until `resume`. `start`
             restarts a stopped node on its data directory.
           enum: [kill, pause, resume, start, kill-worker]
+    DevLink:
+      description: One direction between two nodes of `kv dev`.
+      type: object
+      required: [from, to]
+      additionalProperties: false
+      properties:
+        from: { type: string }
+        to: { type: string }
+    DevNetworkChange:
+      type: object
+      required: [action]
+      additionalProperties: false
+      properties:
+        action:
+          description: "`partition` replaces all cuts, `isolate` and `cut` add to them, and `heal` ends them."
+          enum: [partition, isolate, cut, heal]
+        groups:
+          description: For `partition`. Two nodes stay linked if they share a group. The nodes in no group form one more.
+          type: array
+          minItems: 1
+          items: { type: array, minItems: 1, items: { type: string } }
+        node:
+          description: For `isolate`.
+          type: string
+        links:
+          description: For `cut`.
+          type: array
+          minItems: 1
+          items: { $ref: "#/components/schemas/DevLink" }
+        repair:
+          description: For `heal`. `false` pauses hints and anti-entropy until the next `heal`.
+          type: boolean
+    DevNetwork:
+      description: The faults between the nodes of `kv dev`.
+      type: object
+      required: [cuts, repair]
+      additionalProperties: false
+      properties:
+        cuts:
+          type: array
+          items: { $ref: "#/components/schemas/DevLink" }
+        repair:
+          description: "`false` while hints and anti-entropy are paused."
+          type: boolean
     NewMember:
       type: object
       required: [address]
@@ -4007,6 +4095,7 @@ components:
               node: { type: string }
               url: { type: string }
               state: { enum: [running, paused, ended] }
+        devNetwork: { $ref: "#/components/schemas/DevNetwork" }
     NodeReport:
       type: object
       required: [node, state, reason, status, traffic]

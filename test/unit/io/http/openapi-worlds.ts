@@ -9,6 +9,7 @@ import { KvError } from "../../../../src/core/errors.ts";
 import { Diagnostics } from "../../../../src/node/io/debug/diagnostics.ts";
 import { startNode } from "../../../../src/node/main.ts";
 import type { Change } from "../../../../src/ports/operations.ts";
+import { NO_DEV } from "../../../../src/ports/dev-nodes.ts";
 import { inMemoryConfigChanges, configWithVoters, stubDevNodes, startApi } from "./api.ts";
 
 export interface TestNode extends AsyncDisposable {
@@ -133,5 +134,11 @@ export async function failingNode(error: unknown, clockProblem?: string): Promis
       bucket: () => defaultBucketProperties(1),
     },
   });
+  return { port: api.address.port, [Symbol.asyncDispose]: () => api.drain() };
+}
+
+/** A node that `kv dev` did not start. */
+export async function nodeWithoutDev(): Promise<TestNode> {
+  const api = await startApi({ dev: NO_DEV });
   return { port: api.address.port, [Symbol.asyncDispose]: () => api.drain() };
 }

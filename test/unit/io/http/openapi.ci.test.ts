@@ -25,6 +25,7 @@ import {
   failingNode,
   nodeWithChangeFeed,
   fullNode,
+  nodeWithoutDev,
   nodeWithoutQuorum,
   planningNode,
   realNode,
@@ -101,6 +102,7 @@ function withRequired(operation: Operation, query: string): string {
 }
 
 function bodyOf({ method, path }: Operation): string | undefined {
+  if (path === "/v1/dev-network") return '{"action": "heal"}';
   if (path === "/v1/plan/limit") return method === "PUT" ? '{"bytesPerSecond": null}' : undefined;
   if (path === "/v1/users" && method === "PUT") {
     const tokenSha256 = "0".repeat(64);
@@ -653,6 +655,25 @@ describe("a real node", () => {
     await expectResponse(act, 404, { id: "n9" });
     await expectResponse(act, 409, { headers: { "if-match": "*" } });
     await expectResponse(act, 413, { body: OVERSIZED_BODY });
+  });
+
+  test("partitions and heals the network of kv dev", async () => {
+    const change = operationById("changeDevNetwork");
+    await expectResponse(change, 200, { body: '{"action": "partition", "groups": [["n1"]]}' });
+    for (const [body, detail] of [
+      [{ action: "split" }, "one of partition, isolate, cut, heal"],
+      [{ action: "isolate", node: "n9" }, "but not 'n9'"],
+      [{ action: "partition", groups: ["n1"] }, "the body must be like"],
+      [{ action: "heal", node: "n1" }, "the body must be like"],
+      [{ action: "cut", links: [{ from: "n1", to: "n1" }] }, "both ends are n1"],
+    ] as const) {
+      const response = await expectResponse(change, 400, { body: JSON.stringify(body) });
+      expect(response.body).toContain(detail);
+    }
+    await expectResponse(change, 409, { headers: { "if-match": "*" } });
+    await using on = await nodeWithoutDev();
+    await expectResponse(change, 404, { on });
+    await expectResponse(change, 413, { body: OVERSIZED_BODY });
   });
 
   test("serves activity, debug state and profiles, and returns 409 while a profile is in progress", async () => {
