@@ -85,7 +85,7 @@ async function diskLossFault(
   { what, lose }: { what: string; lose: (data: string) => Promise<unknown> },
 ): Promise<ActiveFault> {
   const [node] = someNodes(context, "one");
-  if (node === undefined || context.w < 2) 
+  if (node === undefined || context.w < 2)
     return { what: `${what}: W is too small`, isVisible: () => false, end() {} };
   if (!(await context.isHealthy({ withinMs: IN_SYNC_MS_MAX })))
     return { what: `${what}: skipped, not all nodes are in sync`, end() {} };
