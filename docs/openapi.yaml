@@ -4679,6 +4679,20 @@ components:
               description: The age of the newest writes that a complete scrub of this node has covered.
               type: integer
               format: int64
+            behind:
+              description: Present while collection is too slow to keep the node's database from growing.
+              type: object
+              required: [deathsPerSecond, keysPerSecondMax]
+              additionalProperties: false
+              properties:
+                deathsPerSecond:
+                  description: How many of the node's keys are deleted or get a TTL per second.
+                  type: integer
+                  format: int64
+                keysPerSecondMax:
+                  description: The node's `--anti-entropy-keys-per-second`, or null if that is not set.
+                  type: [integer, "null"]
+                  format: int64
         arrivingBlockers:
           description: The sources from which this node could not copy its new partitions. Absent if there are none.
           type: array
