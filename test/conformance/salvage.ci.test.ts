@@ -27,7 +27,7 @@ import { LOSS_KEY } from "../../src/node/cluster/resync/sole-copies.ts";
 import { SimulatedDisk } from "../support/virtual/simulated-disk.ts";
 import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
 import { SeededRng } from "../../src/simulation/adapters/seeded-rng.ts";
-import { putKeysOutOfOrder } from "../jepsen-like/nemesis/bit-rot.ts";
+import { putKeysOutOfOrder } from "../support/keys-out-of-order.ts";
 import { storageKeyOf, textOf, writeOf } from "../unit/node/support.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 

@@ -16,6 +16,10 @@ export interface NodeProcessOptions {
   readonly mainFile: string;
   /** Logs go to stderr instead of files. */
   readonly verbose: boolean;
+  /** Additional flags for `node` itself. */
+  readonly execArgv?: readonly string[];
+  /** Additional environment variables for a node. */
+  readonly env?: (id: string) => Readonly<Record<string, string>>;
 }
 
 /** A node in a child process. It stops automatically when this process exits. */
@@ -49,7 +53,7 @@ export class NodeProcess {
 
   static async start(
     about: DevNode,
-    { mainFile, verbose }: NodeProcessOptions,
+    { mainFile, verbose, execArgv = [], env }: NodeProcessOptions,
   ): Promise<NodeProcess> {
     const log = await open(about.logFile, "a");
     try {
@@ -60,11 +64,11 @@ export class NodeProcess {
       // Detached, so that Ctrl-C reaches the nodes once, through this process, and not also from the terminal.
       const child = spawn(
         process.execPath,
-        [...process.execArgv, mainFile, "serve", "--config", about.configFile],
+        [...process.execArgv, ...execArgv, mainFile, "serve", "--config", about.configFile],
         {
           stdio,
           detached: true,
-          env: environment(about),
+          env: { ...environment(about), ...env?.(about.id) },
         },
       );
       const node = new NodeProcess(about, child, size);
@@ -77,6 +81,11 @@ export class NodeProcess {
 
   get pid(): number | undefined {
     return this.#child.pid;
+  }
+
+  /** null while it runs, and after a signal has ended it. */
+  get exitCode(): number | null {
+    return this.#child.exitCode;
   }
 
   get running(): boolean {

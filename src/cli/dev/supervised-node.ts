@@ -49,9 +49,13 @@ export class SupervisedNode {
     this.#isPaused = false;
   }
 
-  /** Only after its process has ended. */
-  async startAgain(): Promise<void> {
-    this.#process = await NodeProcess.start(this.about, this.#options);
+  /** Only after its process has ended. The variables apply to this start alone. */
+  async startAgain(variables: Readonly<Record<string, string>> = {}): Promise<void> {
+    const env = (id: string): Record<string, string> => ({
+      ...this.#options.env?.(id),
+      ...variables,
+    });
+    this.#process = await NodeProcess.start(this.about, { ...this.#options, env });
     this.#isPaused = false;
   }
 }

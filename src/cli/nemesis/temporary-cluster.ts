@@ -4,12 +4,20 @@ import { copyFile, mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import process from "node:process";
+import { variableOf } from "../../core/config/config.ts";
 import { messageOf } from "../../core/errors.ts";
 import { between } from "../../test-bench/links/grudges.ts";
 import type { Link } from "../../test-bench/links/links.ts";
 import { Proxies } from "../../test-bench/links/proxies.ts";
 import { clusterControl, type ClusterControl } from "../../test-bench/nemesis/cluster-control.ts";
 import { NemesisError, type Action } from "../../test-bench/nemesis/fault-actions.ts";
+import {
+  DISK_LOSS_OPTIONS,
+  DISK_LOSSES,
+  KILL_WORKER,
+} from "../../test-bench/nemesis/local-faults.ts";
+import { WallClocks } from "../../test-bench/nemesis/wall-clocks.ts";
+import { WORKERS } from "../../test-bench/nemesis/workers.ts";
 import { busyAddresses } from "../dev/busy-addresses.ts";
 import { DevCluster } from "../dev/dev-cluster.ts";
 import { waitUntilServing } from "../dev/dev-control.ts";
@@ -19,6 +27,7 @@ import { notifyAll } from "../dev/supervised-node.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import type { Shell } from "../shell.ts";
+import { localNodeOf } from "./temporary-node.ts";
 
 /** Below the ephemeral port range, so that no outgoing connection takes a port before its node listens. */
 const PORT_MIN = 30_000;
@@ -32,9 +41,15 @@ export interface TemporaryCluster {
   saveLogs(folder: string): Promise<void>;
 }
 
+interface TemporaryOptions {
+  readonly count: number;
+  /** Some faults need nodes that were started for them. */
+  readonly faults?: readonly string[] | undefined;
+}
+
 /** Runs local nodes whose peer links pass through proxies, and afterwards removes them with all their files. */
 export async function withTemporaryCluster<T>(
-  count: number,
+  { count, faults = [] }: TemporaryOptions,
   { mainFile, signal }: Pick<Shell, "mainFile" | "signal">,
   use: (cluster: TemporaryCluster) => Promise<T>,
 ): Promise<T> {
@@ -50,7 +65,8 @@ export async function withTemporaryCluster<T>(
   process.once("exit", destroy);
   try {
     const directory = new DevDirectory(folder);
-    const nodes = await planOnFreePorts(directory, count);
+    const workers = faults.includes(KILL_WORKER.name) ? String(WORKERS) : undefined;
+    const nodes = await planOnFreePorts(directory, count, workers);
     const ids = nodes.map(({ id }) => id);
     await using proxies = await Proxies.start(ids);
     const { dial } = proxies.placement;
@@ -59,11 +75,20 @@ export async function withTemporaryCluster<T>(
     await writeConfigs(nodes, directory, await directory.identity(count), (from, to, address) =>
       count === 1 ? address : dial(from === to ? otherThan(to) : from, to, address),
     );
-    cluster = await DevCluster.start(nodes, { mainFile, verbose: false });
+    const clocks = new WallClocks(ids, folder);
+    const forDiskLoss = faults.some((name) => DISK_LOSSES.has(name)) && {
+      [variableOf("requestTimeoutMaxMs")]: DISK_LOSS_OPTIONS.requestTimeoutMaxMs,
+    };
+    cluster = await DevCluster.start(nodes, {
+      mainFile,
+      verbose: false,
+      execArgv: faults.includes("clock") ? clocks.execArgv : [],
+      env: (id) => ({ ...clocks.env(id), ...forDiskLoss }),
+    });
     try {
       await cluster.ready(signal);
       const endpoints = nodes.map(({ url }) => url);
-      const control = controlOf(cluster, proxies);
+      const control = controlOf(cluster, proxies, clocks);
       try {
         return await use({ endpoints, control, saveLogs: (to) => saveLogs(nodes, to) });
       } finally {
@@ -83,10 +108,11 @@ export async function withTemporaryCluster<T>(
 async function planOnFreePorts(
   directory: DevDirectory,
   count: number,
+  workers: string | undefined,
 ): Promise<readonly DevNode[]> {
   for (let attempt = 0; attempt < PORT_ATTEMPTS; attempt++) {
     const port = randomInt(PORT_MIN, PORT_MAX);
-    const nodes = planNodes(directory, { coordinators: 0, nodes: count, port });
+    const nodes = planNodes(directory, { coordinators: 0, nodes: count, port, workers });
     const addresses = nodes.flatMap(({ listen, member }) =>
       member === undefined ? [listen] : [listen, member.peerListen],
     );
@@ -95,7 +121,7 @@ async function planOnFreePorts(
   throw new CliError(EXIT.internal, `no free loopback ports between ${PORT_MIN} and ${PORT_MAX}`);
 }
 
-function controlOf({ nodes }: DevCluster, proxies: Proxies): ClusterControl {
+function controlOf({ nodes }: DevCluster, proxies: Proxies, clocks: WallClocks): ClusterControl {
   const ids = nodes.map(({ about }) => about.id);
   const cut = async (links: readonly Link[]): Promise<void> => {
     for (const link of links) proxies.cut(link);
@@ -121,6 +147,7 @@ function controlOf({ nodes }: DevCluster, proxies: Proxies): ClusterControl {
     nodes: ids,
     faults: ids.length > 1 ? ["partition", "kill", "pause"] : ["kill", "pause"],
     proxies,
+    local: { nodes: nodes.map((node) => localNodeOf(node, nodes)), clocks },
     cut,
     perform: (action, id) =>
       perform(action, id).catch((cause: unknown) => {

@@ -6,7 +6,8 @@ import { hasPassword, redactUrl } from "../../core/redact-url.ts";
 import type { Driver } from "../../test-bench/workload/driver.ts";
 import { checkDriverOptions, loadDriver, QUORATE } from "../../test-bench/drivers/load-driver.ts";
 import type { ClusterControl } from "../../test-bench/nemesis/cluster-control.ts";
-import { TEST_FAULTS } from "../../test-bench/nemesis/test-faults.ts";
+import { DISK_LOSSES } from "../../test-bench/nemesis/local-faults.ts";
+import { CHECKOUT_FAULTS, TEST_FAULTS } from "../../test-bench/nemesis/test-faults.ts";
 import type { RunRecord } from "../../test-bench/run/check-run.ts";
 import { timeoutMsOf, type TestOptions } from "../../test-bench/run/run-test.ts";
 import {
@@ -48,6 +49,13 @@ export function checkFlags(flags: RunFlags): void {
       `the workload ${workload.name} tests Quorate's client, so it needs the driver quorate`,
     );
   }
+  for (const name of flags.faults ?? []) {
+    const need = CHECKOUT_FAULTS.get(name);
+    if (need === undefined) continue;
+    throw usage(
+      `--faults ${name} needs ${need}. In a checkout of Quorate, use \`npm run jepsen -- run --faults ${name}\``,
+    );
+  }
   if (nodes === undefined) return;
   const unfit = [
     connectionFlags,
@@ -60,6 +68,9 @@ export function checkFlags(flags: RunFlags): void {
       `--nodes starts a temporary cluster, so it cannot be combined with ${unfit.join(", ")}`,
     );
   if (n > nodes) throw usage(`--n ${n} is more than --nodes ${nodes}`);
+  const loss = flags.faults?.find((name) => DISK_LOSSES.has(name));
+  if (loss !== undefined && [nodes, flags.n, flags.w].includes(1))
+    throw usage(`--faults ${loss} needs W of 2 or more: it may destroy the only copy of a write`);
 }
 
 /** @throws CliError if the flags do not fit the driver or the nemesis */
@@ -80,6 +91,7 @@ export async function planTest(
   // One endpoint is enough to name the whole cluster of `kv dev`.
   const endpoints = urls.length === 1 ? (control?.endpoints ?? urls) : urls;
   const faults = faultsOf(flags, control);
+  const needsEveryFault = flags.faults !== undefined;
   const id = randomBytes(4).toString("hex");
   const namespace = `kv-test-${id}`;
   const name = `${driver.name.replaceAll(/[^\w-]/g, "_")}-${flags.workload}`;
@@ -101,6 +113,7 @@ export async function planTest(
       clients: flags.clients,
       seed: flags.seed,
       faults,
+      needsEveryFault,
       faultSeconds: flags.faultSeconds,
       folder: join(flags.out, `${began}-${name}-${id}`),
     },
@@ -110,6 +123,7 @@ export async function planTest(
       namespace,
       removal: temporary ? "" : removal,
       faults,
+      needsEveryFault,
       heal: nemesis && kvCommand(nemesis.healArguments),
       asIfStrict: flags.asIfStrict === true,
       timeoutMs: timeoutMsOf(workload),

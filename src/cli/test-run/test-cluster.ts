@@ -34,12 +34,16 @@ export async function testCluster(flags: RunFlags, modules: Terminal): Promise<n
     await modules.output.note(
       `starting a temporary local cluster of ${nodes} node${nodes === 1 ? "" : "s"}`,
     );
-    return withTemporaryCluster(nodes, modules.shell, async (cluster) => {
-      const plan = await planTest(flags, modules.shell, cluster);
-      const ran = await runPlan(plan, flags, modules);
-      await cluster.saveLogs(plan.options.folder);
-      return ran;
-    });
+    return withTemporaryCluster(
+      { count: nodes, faults: flags.faults },
+      modules.shell,
+      async (cluster) => {
+        const plan = await planTest(flags, modules.shell, cluster);
+        const ran = await runPlan(plan, flags, modules);
+        await cluster.saveLogs(plan.options.folder);
+        return ran;
+      },
+    );
   });
   // Last, because a failure of stdout, such as a closed terminal, ends the process.
   await outcome.reported.print(modules.output);

@@ -6,6 +6,7 @@ import type { Driver, Store, Target } from "../workload/driver.ts";
 import { Etags } from "../workload/etags.ts";
 import { WORKLOADS } from "../workload/workloads.ts";
 import { DisruptionWatch } from "./quorate-disruption.ts";
+import { QuorateInspector } from "./quorate-inspector.ts";
 import { quorateConnection, type Endpoint, type TestBucket } from "./quorate-connection.ts";
 
 const SIBLINGS = { blindWrites: "overwrite", siblingsMax: 32 } as const;
@@ -58,7 +59,15 @@ async function open(target: Target, { credentials, ...sizes }: QuorateOptions): 
     const store = storeOf(bucket, retrying === undefined ? endpoints : [retrying]);
     const flood = (): StopFlood => startFlood(urls, name, credentials);
     const isDisrupted = (nodes: readonly string[]): Promise<boolean> => watch.isDisrupted(nodes);
-    return { ...store, flood, isDisrupted, cleanUp: () => removeBucket(admin, name), close };
+    const inspector = new QuorateInspector(endpoints, bucket);
+    return {
+      ...store,
+      flood,
+      isDisrupted,
+      inspector,
+      cleanUp: () => removeBucket(admin, name),
+      close,
+    };
   } catch (error) {
     await close();
     throw error;

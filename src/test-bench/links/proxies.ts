@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Server, type Socket } from "node:net";
+import { devNameOf } from "../../core/membership/dev-network.ts";
 import { Flow, sever, type Way } from "./flow.ts";
 import type { Cut, Link, Links } from "./links.ts";
 
@@ -37,7 +38,8 @@ interface Proxy {
  *
  * A connection from A to B carries bytes in both directions, so cutting A → B blocks the outbound
  * direction of connections that A opened and the return direction of those that B opened. Nodes
- * gossip addresses, so a proxy closes connections from any node but its own dialler.
+ * gossip addresses, so a proxy closes connections from any node but its own dialler
+ * and that node's workers.
  */
 export class Proxies implements Links, AsyncDisposable {
   readonly #links = new Map<string, ProxiedLink>();
@@ -166,7 +168,8 @@ function letThrough(proxy: Proxy): void {
     keep(proxy, far);
     near.once("data", (bytes: Buffer) => {
       const dialler = DIALLER.exec(bytes.toString("latin1"))?.[1];
-      if (dialler !== undefined && dialler !== from) for (const end of [near, far]) sever(end);
+      if (dialler !== undefined && devNameOf(dialler) !== from)
+        for (const end of [near, far]) sever(end);
     });
     const flows = [new Flow(near, far, forth), new Flow(far, near, back)];
     for (const flow of flows) proxy.flows.add(flow);

@@ -50,7 +50,8 @@ interface Injected {
 }
 
 export function clusterControl(actions: FaultActions): ClusterControl {
-  const { nodes, faults, endpoints, defaultFaults, needsRunningNode, proxies, cut } = actions;
+  const { nodes, faults, endpoints, defaultFaults, needsRunningNode, proxies, local, cut } =
+    actions;
   /** Oldest first. */
   let active: readonly Injected[] = [];
   let isClosed = false;
@@ -95,6 +96,7 @@ export function clusterControl(actions: FaultActions): ClusterControl {
     defaultFaults,
     needsRunningNode,
     proxies,
+    local,
     inject: (fault, node) => inject({ fault, node }, () => actions.perform(fault, node)),
     cut:
       cut &&

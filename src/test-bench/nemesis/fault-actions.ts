@@ -1,5 +1,6 @@
 import type { Link } from "../links/links.ts";
 import type { Proxies } from "../links/proxies.ts";
+import type { LocalContext } from "./local-faults.ts";
 
 /** What a nemesis can do to one node. */
 export const FAULT_KINDS = ["partition", "kill", "pause", "kill-worker"] as const;
@@ -26,6 +27,8 @@ export interface Reach {
   readonly needsRunningNode?: boolean | undefined;
   /** Set if the links between the nodes pass through proxies of this process. */
   readonly proxies?: Proxies | undefined;
+  /** Set if this process has started the nodes, and their data is disposable. */
+  readonly local?: Pick<LocalContext, "nodes" | "clocks"> | undefined;
 }
 
 /** How faults reach one kind of cluster. */

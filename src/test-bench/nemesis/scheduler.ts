@@ -25,8 +25,11 @@ export const TIMING: Timing = {
 /** How much longer a fault lasts while it does not show. A failure detector needs a moment, or more on a busy machine. */
 const SIGHTING_MS_MAX = 5_000;
 const SIGHTING_POLL_MS = 100;
+/** How often `finish` tries a fault that keeps being skipped. */
+const OVERTIME_ROUNDS_MAX = 3;
+const OVERTIME_FAULT_MS_MAX = 30_000;
 
-interface Described extends Pick<FaultSpan, "witness"> {
+export interface Described extends Pick<FaultSpan, "witness" | "isSkipped"> {
   /** What was done to which nodes. */
   readonly what: string;
   /** Whether the fault shows now. undefined if there is no way to tell. */
@@ -44,6 +47,8 @@ export interface Schedule<Active> extends Timing {
   readonly faults: readonly ScheduledFault<Active>[];
   /** Undoes the faults, which are given in the order of their injection. */
   end(active: readonly Active[]): Promise<void>;
+  /** Waits before a skipped fault is tried again. @returns false if the cluster did not recover, so that it is no use */
+  settle?(): Promise<boolean>;
 }
 
 export interface SchedulerModules {
@@ -63,6 +68,8 @@ export class FaultScheduler<Active extends Described> {
   readonly #modules: SchedulerModules;
   readonly #stopped = new AbortController();
   readonly #spans: FaultSpan[] = [];
+  /** The faults that had a fair chance to show. */
+  readonly #tried = new Set<ScheduledFault<Active>>();
   #left: ScheduledFault<Active>[] = [];
 
   constructor(schedule: Schedule<Active>, modules: SchedulerModules) {
@@ -79,6 +86,20 @@ export class FaultScheduler<Active extends Described> {
     return this.finished;
   }
 
+  /** Like `stop`, but then injects each fault that time never reached, or that was skipped or hidden by its pair. */
+  async finish(): Promise<void> {
+    await this.stop();
+    const { signal } = this.#modules;
+    for (let round = 0; round < OVERTIME_ROUNDS_MAX; round++) {
+      for (const fault of this.#schedule.faults.filter((it) => !this.#tried.has(it))) {
+        if (signal?.aborted === true) return;
+        if (round > 0 && (await this.#schedule.settle?.()) === false) return;
+        const lastingMs = Math.min(this.#schedule.faultMsMin, OVERTIME_FAULT_MS_MAX);
+        await this.#inject([fault], fault.aloneMs ?? lastingMs, signal);
+      }
+    }
+  }
+
   /** Records that no fault is active any more. */
   recordHealed(): void {
     for (const span of this.#spans) span.end ??= this.#modules.recorder.now();
@@ -86,30 +107,44 @@ export class FaultScheduler<Active extends Described> {
   }
 
   async #run(): Promise<void> {
-    const { rng, recorder } = this.#modules;
+    const { rng } = this.#modules;
     const { faults, pauseMsMax, faultMsMin, faultMsMax } = this.#schedule;
     this.#save();
     if (faults.length === 0) return;
     while (!this.#stopped.signal.aborted) {
-      await this.#pause(rng.fraction() * pauseMsMax);
+      await pause(rng.fraction() * pauseMsMax, this.#stopped.signal);
       if (this.#stopped.signal.aborted) return;
       const next = this.#next();
       const lastingMs = faultMsMin + rng.fraction() * (faultMsMax - faultMsMin);
-      const active: Active[] = [];
-      for (const fault of next) active.push(await this.#begin(fault));
-      const from = recorder.now();
-      await this.#pause(next[0]?.aloneMs ?? lastingMs);
-      const seen = await Promise.all(active.map((fault) => this.#awaitSighting(fault)));
-      for (const [at, span] of this.#spans.slice(-next.length).entries()) {
-        span.active = { from, to: recorder.now() };
-        span.isSeen = seen[at];
-      }
-      await this.#schedule.end(active);
-      this.recordHealed();
+      await this.#inject(next, next[0]?.aloneMs ?? lastingMs, this.#stopped.signal);
     }
   }
 
-  async #awaitSighting({ isVisible }: Active): Promise<boolean | undefined> {
+  async #inject(
+    faults: readonly ScheduledFault<Active>[],
+    lastingMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<void> {
+    const { recorder } = this.#modules;
+    const active: Active[] = [];
+    for (const fault of faults) active.push(await this.#begin(fault));
+    const from = recorder.now();
+    await pause(lastingMs, signal);
+    const seen = await Promise.all(active.map((fault) => this.#awaitSighting(fault)));
+    for (const [at, span] of this.#spans.slice(-faults.length).entries()) {
+      span.active = { from, to: recorder.now() };
+      span.isSeen = seen[at];
+    }
+    for (const [at, fault] of faults.entries()) {
+      const mayBeHidden = seen[at] === false && faults.length > 1;
+      if (active[at]?.isSkipped !== true && !mayBeHidden) this.#tried.add(fault);
+    }
+    await this.#schedule.end(active);
+    this.recordHealed();
+  }
+
+  async #awaitSighting({ isVisible, isSkipped }: Active): Promise<boolean | undefined> {
+    if (isSkipped === true) return false;
     if (isVisible === undefined) return undefined;
     const deadline = performance.now() + SIGHTING_MS_MAX;
     while (this.#modules.signal?.aborted !== true) {
@@ -136,7 +171,11 @@ export class FaultScheduler<Active extends Described> {
     this.#spans.push(span);
     this.#save();
     const active = await fault.begin();
-    Object.assign(span, { what: active.what, witness: active.witness });
+    Object.assign(span, {
+      what: active.what,
+      witness: active.witness,
+      isSkipped: active.isSkipped,
+    });
     this.#save();
     return active;
   }
@@ -146,8 +185,8 @@ export class FaultScheduler<Active extends Described> {
     writeFileSync(`${file}.new`, this.#spans.map((span) => `${JSON.stringify(span)}\n`).join(""));
     renameSync(`${file}.new`, file);
   }
+}
 
-  async #pause(ms: number): Promise<void> {
-    await sleep(ms, undefined, { signal: this.#stopped.signal }).catch(() => undefined);
-  }
+async function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
+  await sleep(ms, undefined, { signal }).catch(() => undefined);
 }

@@ -33,6 +33,8 @@ export interface RunRecord {
   readonly removal: string;
   /** The faults that the run was to inject. Runs of 0.10.0 and earlier did not record them. */
   readonly faults?: readonly string[] | undefined;
+  /** Whether they were chosen by name, so that each must occur. A short run may omit some of the default ones. */
+  readonly needsEveryFault?: boolean | undefined;
   /** The command that undoes the faults; undefined if the test has none. */
   readonly heal?: string | undefined;
   readonly asIfStrict: boolean;
@@ -66,8 +68,12 @@ export function checkRun(folder: string, run: Omit<RunRecord, "namespace" | "rem
     ? []
     : anomaliesOf(history).filter(({ verdict }) => verdict === "false");
   const wantsFaults = run.faults === undefined ? heal !== undefined : run.faults.length > 0;
-  const omitted = (run.faults ?? []).filter((it) => !faults.some(({ fault }) => fault === it));
-  const isShort = isComplete && faults.length > 0 && omitted.length > 0;
+  const injected = faults.filter(({ isSkipped }) => isSkipped !== true).map(({ fault }) => fault);
+  const omitted =
+    isComplete && injected.length > 0
+      ? (run.faults ?? []).filter((it) => !injected.includes(it))
+      : [];
+  const isShort = run.needsEveryFault !== true && omitted.length > 0;
   return {
     name,
     command,
@@ -78,7 +84,8 @@ export function checkRun(folder: string, run: Omit<RunRecord, "namespace" | "rem
     neverSeen: [
       ...(hasAcknowledgedWrite(history) ? [] : ["a write was acknowledged"]),
       ...(ending?.neverSeen ?? (isComplete ? unrecordedGaps(history, faults) : [])),
-      ...(!wantsFaults || faults.length > 0 ? [] : ["a fault was injected"]),
+      ...(!wantsFaults || injected.length > 0 ? [] : ["a fault was injected"]),
+      ...(isShort ? [] : omitted.map((it) => `an injection of ${it}`)),
       ...effects.neverSeen,
     ],
     warnings: [

@@ -46,17 +46,14 @@ export function faultEffects(
 ): { readonly neverSeen: readonly string[]; readonly warnings: readonly string[] } {
   const all = allOperations(history);
   const judged = faults.flatMap((it) =>
-    it.active === undefined
+    it.active === undefined || it.isSkipped === true
       ? []
       : [{ ...it, effect: withSighting(it, effectOf(it, it.active, all)) }],
   );
   const neverSeen = [...grouped(judged, ({ fault, what }) => `${fault} ${what}`)]
     .filter(([, spans]) => spans.some(({ effect }) => effect === "none"))
     .filter(([, spans]) => spans.every(({ effect }) => effect !== "noticed"))
-    .map(
-      ([name, [{ witness }]]) =>
-        `an effect of ${name} (${witness === undefined ? "the nodes kept reaching each other" : `${witness} kept responding`}; check the nemesis command)`,
-    );
+    .map(([name, [span]]) => `an effect of ${name} (${whyUnseen(span)})`);
   const warnings = [...grouped(judged, ({ fault }) => fault)]
     // A store is meant to hide a flood from its other clients.
     .filter(([fault]) => fault !== "overload")
@@ -67,13 +64,21 @@ export function faultEffects(
     );
   // Faults that no client noticed are reported above.
   const isNoticed = judged.some(({ effect }) => effect === "noticed");
-  const isOutageMeant = faults.every(({ fault }) => /-(all|majority)$/.test(fault));
+  const isOutageMeant = faults.every(({ fault }) => /-(all|majority)$|^swap$/.test(fault));
   if (isNoticed && !isOutageMeant && !faults.some((it) => hasSuccessDuring(it, all))) {
     warnings.push(
       "no operation succeeded during any fault, so only recovery was tested: check whether the nemesis stops all nodes",
     );
   }
   return { neverSeen, warnings };
+}
+
+function whyUnseen({ fault, witness }: FaultSpan): string {
+  if (fault === "clock") return "no node measured the offset";
+  if (fault === "starve") return "the node kept responding at once";
+  const unchanged =
+    fault === "kill-worker" ? "no node lost a worker" : "the nodes kept reaching each other";
+  return `${witness === undefined ? unchanged : `${witness} kept responding`}; check the nemesis command`;
 }
 
 type Effect = "noticed" | "none" | "unknown";

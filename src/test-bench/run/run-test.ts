@@ -31,6 +31,8 @@ export interface TestOptions {
   readonly seed: string;
   /** Names in `TEST_FAULTS`. */
   readonly faults: readonly string[];
+  /** Whether the run goes into overtime for faults that `seconds` did not reach. */
+  readonly needsEveryFault?: boolean | undefined;
   /** undefined: each fault lasts a random time. */
   readonly faultSeconds: number | undefined;
   readonly folder: string;
@@ -117,7 +119,7 @@ async function injectFaults(options: TestOptions, modules: FaultModules): Promis
     const time = sleep(durationMs, undefined, { signal: AbortSignal.any([signal, over.signal]) });
     // An interruption and a failed fault both end the wait; `stop` throws the latter.
     await Promise.race([time, scheduler.finished]).catch(() => undefined);
-    await scheduler.stop();
+    await (options.needsEveryFault === true ? scheduler.finish() : scheduler.stop());
   } finally {
     over.abort();
     // A failed injection or heal has left its fault active.
@@ -148,7 +150,7 @@ async function awaitEvidence(
 function scheduleOf(
   { faults, faultSeconds, seconds, endpoints, workload }: TestOptions,
   control: ClusterControl,
-  { rng, onProgress, store }: FaultModules,
+  { rng, onProgress, store, recorder }: FaultModules,
 ): Schedule<PlannedFault> {
   const { bucket, connections } = store;
   const topology = { bucket, connections, endpoints, nodes: control.nodes };
@@ -176,10 +178,11 @@ function scheduleOf(
     // A user's command need not work on a node that is already dead or paused.
     pairShare: 0,
     faults: faults.map((name) => {
-      const plan = TEST_FAULTS.get(name)?.planner({ control, rng, store });
+      const plan = TEST_FAULTS.get(name)?.planner({ control, rng, store, keys: recorder.written });
       if (plan === undefined) throw new Error(`there is no fault '${name}'`);
-      return { name, begin: () => begin(name, plan()) };
+      return { name, begin: async () => begin(name, await plan()) };
     }),
+    settle: async () => (await store.inspector?.isHealthy()) ?? true,
     async end(active) {
       for (const fault of active) {
         const result = await fault.end?.();

@@ -37,9 +37,23 @@ export interface Store {
    * @param nodes as the nemesis names them
    */
   isDisrupted?(nodes: readonly string[]): Promise<boolean>;
+  /** Quorate only. */
+  readonly inspector?: Inspector | undefined;
   /** Removes the namespace, and nothing else. */
   cleanUp(): Promise<void>;
   close(): Promise<void>;
+}
+
+/** What the nodes report about themselves. */
+export interface Inspector {
+  /** Whether, within a time limit, no join is in progress and all nodes are ready, connected and in sync. */
+  isHealthy(withinMs?: number): Promise<boolean>;
+  /** Verifies every record on every disk. @returns whether the corrupt ones were repaired within a time limit */
+  verifyAndRepair(keys: Iterable<string>): Promise<boolean>;
+  /** The largest difference between two nodes' clocks. */
+  clockSkewMs(): Promise<number>;
+  /** The pids of the ready workers of each node that responds; undefined for a node that runs without workers. */
+  workers(): Promise<ReadonlyMap<string, readonly number[] | undefined>>;
 }
 
 export interface Entry {

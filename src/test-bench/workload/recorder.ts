@@ -15,6 +15,8 @@ export interface FaultSpan {
   readonly witness?: string | undefined;
   /** Whether the store showed the fault; undefined if it was not asked. */
   isSeen?: boolean | undefined;
+  /** Nothing was injected, because the cluster was not in a state that allows it. */
+  readonly isSkipped?: boolean | undefined;
 }
 
 export const HISTORY_FILE = "history.jsonl";

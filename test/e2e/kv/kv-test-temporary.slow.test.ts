@@ -54,6 +54,20 @@ test(
 );
 
 test(
+  "kv test run --nodes 3 sees each fault of processes, disks and clocks hit, although --time is too short for them",
+  { timeout: 600_000 },
+  async () => {
+    const faults = ["kill-worker", "roll-all", "starve", "wipe", "bit-rot", "clock", "swap"];
+    const run = await testRun(`--nodes 3 --faults ${faults.join()} --fault-seconds 1 --time 2`);
+    expect(run).toMatchObject({ exitCode: 0, neverSeen: [] });
+    expect(new Set(run.faults.filter((it) => it.isSeen).map((it) => it.fault))).toEqual(
+      new Set(faults),
+    );
+    expect(readdirSync(run.cwd)).toEqual(["kv-test-runs"]);
+  },
+);
+
+test(
   "at R=W=1, a partition of kv dev gives stale reads, and a partition command that does nothing cannot pass",
   TIMEOUT,
   async () => {

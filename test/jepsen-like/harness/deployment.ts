@@ -1,4 +1,4 @@
-import { setTimeout as sleep } from "node:timers/promises";
+import { mkdtempSync, rmSync } from "node:fs";
 import { KvClient } from "../../../src/client/client.ts";
 import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { kvMain } from "../../support/build-of.ts";
@@ -9,7 +9,10 @@ import { LoopDisk } from "../nemesis/loop-disk.ts";
 import type { Links } from "../../../src/test-bench/links/links.ts";
 import { Network } from "../nemesis/network.ts";
 import { Proxies } from "../../../src/test-bench/links/proxies.ts";
-import { WallClocks } from "../nemesis/wall-clocks.ts";
+import { DISK_LOSS_OPTIONS, KILL_WORKER } from "../../../src/test-bench/nemesis/local-faults.ts";
+import { WallClocks } from "../../../src/test-bench/nemesis/wall-clocks.ts";
+import { WORKERS } from "../../../src/test-bench/nemesis/workers.ts";
+import { folderPrefix } from "../../support/processes/leftovers.ts";
 import type { Need } from "../nemesis/fault.ts";
 import type { Endpoint } from "../../../src/test-bench/drivers/quorate-connection.ts";
 import { RETRYING, retryingEndpoint } from "../../../src/test-bench/drivers/quorate.ts";
@@ -20,15 +23,10 @@ import { ReleaseChooser } from "./releases.ts";
 import { CoordinatorChurn } from "./coordinator-churn.ts";
 import { nodesOf, type RunOptions } from "./run-options.ts";
 
-/** Short, so that a resync after data loss starts soon. */
-const REQUEST_TIMEOUT_MAX_MS = 5_000;
 /** The minimum, so that a short run writes and compacts tables. */
 const STORAGE_MEMORY_BYTES = 16 * 1024 * 1024;
 /** Each has few calls in flight, so that a retry finds idle pooled connections, as in a service with little traffic. */
 const RETRYING_CLIENTS = 10;
-const HEALTHY_MS_MAX = 60_000;
-const HEALTH_POLL_MS = 100;
-const STATUS_TIMEOUT_MS = 1_000;
 
 /** The nodes of a run, their network and disks, and the client endpoints. */
 export interface Deployment extends Launched {
@@ -51,11 +49,6 @@ export interface Deployment extends Launched {
   readonly settle: () => Promise<void>;
   /** The releases that restarts have run; undefined if only the current one is used. */
   readonly releases: ReleaseChooser | undefined;
-  /**
-   * Whether, within a time limit, no join is in progress and all nodes are ready, connected and in
-   * sync.
-   */
-  isHealthy(opts?: { readonly withinMs?: number }): Promise<boolean>;
 }
 
 export async function deploy(
@@ -72,8 +65,9 @@ export async function deploy(
   const dns = needs.has("dns") && links instanceof Network ? await startDns(links, ids) : undefined;
   teardown.defer(() => dns?.stop());
   const passingIds = Array.from({ length: options.coordinators ?? 0 }, (_, i) => `c${i + 1}`);
-  const clocks = new WallClocks([...ids, ...passingIds]);
-  teardown.defer(() => clocks[Symbol.dispose]());
+  const clockFolder = mkdtempSync(folderPrefix("clocks"));
+  teardown.defer(() => rmSync(clockFolder, { recursive: true, force: true }));
+  const clocks = new WallClocks([...ids, ...passingIds], clockFolder);
   const disks = new Map<string, LoopDisk>();
   for (const id of needs.has("loop disks") ? ids : []) {
     const disk = new LoopDisk();
@@ -86,7 +80,8 @@ export async function deploy(
       joiners: ids.length - members.length,
       coordinators: passingIds.length,
       nodeOptions: {
-        requestTimeoutMaxMs: String(REQUEST_TIMEOUT_MAX_MS),
+        ...DISK_LOSS_OPTIONS,
+        ...(options.faults.includes(KILL_WORKER.name) && { workers: String(WORKERS) }),
         // Releases before 0.7.0 reject this option.
         ...(releases === undefined && { storageMemoryBytes: String(STORAGE_MEMORY_BYTES) }),
       },
@@ -137,7 +132,6 @@ export async function deploy(
       }
       if (options.through === "nodes") clientEndpoints.push(...endpoints.slice(members.length));
     },
-    isHealthy: (opts?: { withinMs?: number }) => isHealthy(nodes, endpoints, opts),
   };
   if (options.through === "nodes") return { ...own, clientEndpoints };
   if (options.through === "client") {
@@ -171,29 +165,4 @@ async function openLinks(
   const proxies = await Proxies.start(ids);
   teardown.defer(() => proxies[Symbol.asyncDispose]());
   return proxies;
-}
-
-async function isHealthy(
-  nodes: readonly ClusterNode[],
-  endpoints: readonly Endpoint[],
-  { withinMs = HEALTHY_MS_MAX }: { withinMs?: number } = {},
-): Promise<boolean> {
-  for (const until = performance.now() + withinMs; performance.now() < until;) {
-    const states = await Promise.all(
-      nodes.map(async ({ url }, i) => {
-        const status = await endpoints[i]?.client
-          .cluster(url, { timeoutMs: STATUS_TIMEOUT_MS })
-          .catch(() => undefined);
-        return (
-          status?.state === "ready" &&
-          (status.transfer ?? null) === null &&
-          status.resync === null &&
-          status.members.every(({ state }) => state === "self" || state === "connected")
-        );
-      }),
-    );
-    if (states.every(Boolean)) return true;
-    await sleep(HEALTH_POLL_MS);
-  }
-  return false;
 }

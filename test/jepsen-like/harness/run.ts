@@ -9,6 +9,7 @@ import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { QuiescentPeriod } from "../../support/checkers/liveness.ts";
 import { createBucket, storeOf } from "../../../src/test-bench/drivers/quorate.ts";
 import { DisruptionWatch } from "../../../src/test-bench/drivers/quorate-disruption.ts";
+import { QuorateInspector } from "../../../src/test-bench/drivers/quorate-inspector.ts";
 import type { Need } from "../nemesis/fault.ts";
 import { Nemesis } from "../nemesis/nemesis.ts";
 import { FLOOD_BUCKET, OVERLOAD } from "../nemesis/overload.ts";
@@ -36,9 +37,6 @@ const PLAIN_BUCKET = "jepsen-plain-http";
  * healthy.
  */
 const QUIESCENT_MS = 5_000;
-/** Corrupt records are repaired a few seconds after they are found. */
-const REPAIR_MS_MAX = 60_000;
-const REPAIR_POLL_MS = 500;
 
 /** The fraction of the fault phase that passes before the extra node joins. */
 const BEFORE_JOIN_SHARE = 0.25;
@@ -106,11 +104,11 @@ export async function runOnce(
   if (faults.includes(OVERLOAD))
     await createBucket(first.client, { name: FLOOD_BUCKET, mode, n, timeoutMs });
   const valueBytes = Math.max(created.valueBytes, ...faults.map((it) => it.valueBytes ?? 0));
-  const watch = await DisruptionWatch.open(
-    endpoints.flatMap((it) =>
-      nodes.filter(({ id }) => id === it.node).map(({ url }) => ({ ...it, url })),
-    ),
+  const watched = endpoints.flatMap((it) =>
+    nodes.filter(({ id }) => id === it.node).map(({ url }) => ({ ...it, url })),
   );
+  const watch = await DisruptionWatch.open(watched);
+  const inspector = new QuorateInspector(watched, created);
   const load = new Load(
     workload,
     { timeoutMs },
@@ -124,13 +122,7 @@ export async function runOnce(
     options.follow === true
       ? new Subscriber({ bucket, endpoints: deployment.clientEndpoints, rng: rng.fork("follower") })
       : undefined;
-  const verifyAndRepair = (): Promise<boolean> =>
-    areAllRecordsIntact(() =>
-      workload.mode === "strong"
-        ? explainAll(endpoints, { bucket, keys: recorder.written })
-        : listAll(endpoints, { bucket, r: n }),
-    );
-  const context = { ...deployment, verifyAndRepair, rng: rng.fork("nemesis"), w };
+  const context = { ...deployment, inspector, keys: recorder.written, rng: rng.fork("nemesis"), w };
   const nemesis = new Nemesis(faults, context, { recorder, folder, watch });
   const joined = joinLater(deployment, options);
   const urls = nodes.slice(0, options.nodes).map(({ url }) => url);
@@ -141,11 +133,12 @@ export async function runOnce(
   let calm: QuiescentPeriod | null = null;
   try {
     await sleep(options.time * 1_000);
-    await nemesis.stop();
+    await nemesis.finish();
     void backups?.stop();
     void callers?.stop();
     await joined();
-    recovered = await recoverCluster(deployment);
+    await recoverCluster(deployment);
+    recovered = await inspector.isHealthy();
     await backups?.stop();
     if (recovered) await deployment.settle();
     const from = recorder.now();
@@ -183,38 +176,8 @@ function joinLater({ join }: Deployment, options: RunOptions): () => Promise<voi
   return () => joined;
 }
 
-/** Whether, within a time limit, every replica confirms that all of its records are intact. */
-async function areAllRecordsIntact(vouch: () => Promise<boolean>): Promise<boolean> {
-  for (const until = performance.now() + REPAIR_MS_MAX; performance.now() < until;) {
-    if (await vouch().catch(() => false)) return true;
-    await sleep(REPAIR_POLL_MS);
-  }
-  return false;
-}
-
-/** A replica returns a page as valid only if every record in it is intact. */
-async function listAll(
-  [endpoint]: Deployment["endpoints"],
-  options: { readonly bucket: string; readonly r: number },
-): Promise<boolean> {
-  for await (const page of endpoint?.client.list(options) ?? []) void page;
-  return true;
-}
-
-/** Listings of a strong bucket query only a majority, so query all replicas of each key instead. */
-async function explainAll(
-  [endpoint]: Deployment["endpoints"],
-  { bucket, keys }: { readonly bucket: string; readonly keys: Iterable<string> },
-): Promise<boolean> {
-  for (const key of keys) {
-    const explained = await endpoint?.client.explain(key, { bucket });
-    if (explained?.replicas.some(({ answer }) => answer !== "ok") === true) return false;
-  }
-  return true;
-}
-
 /** Ends the remaining faults and restarts the nodes that have exited. */
-async function recoverCluster(deployment: Deployment): Promise<boolean> {
+async function recoverCluster(deployment: Deployment): Promise<void> {
   const { links, nodes, clocks } = deployment;
   links?.heal();
   for (const node of nodes) {
@@ -222,7 +185,6 @@ async function recoverCluster(deployment: Deployment): Promise<boolean> {
     node.resume();
     if (!node.running) await node.restart();
   }
-  return deployment.isHealthy();
 }
 
 /** Dumps what the databases hold of every key; the nodes must be down. */

@@ -1,6 +1,7 @@
 /** Gray failures: every node runs and a majority can communicate, so operations must keep succeeding. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { idsOf, networkOf, someNodes, type Fault, type FaultContext } from "./fault.ts";
+import { idsOf } from "../../../src/test-bench/nemesis/local-faults.ts";
+import { networkOf, someNodes, type Fault, type FaultContext } from "./fault.ts";
 import { PACKET_BYTES_MAX } from "./network.ts";
 import type { Link } from "../../../src/test-bench/links/links.ts";
 

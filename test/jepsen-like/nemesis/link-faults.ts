@@ -10,8 +10,11 @@ import {
   FLAPPING,
   RESETS,
   SYN_ONLY,
+  type ActiveLinkFault,
   type LinkFault,
 } from "../../../src/test-bench/links/link-faults.ts";
+import { Proxies } from "../../../src/test-bench/links/proxies.ts";
+import type { ActiveLocalFault } from "../../../src/test-bench/nemesis/local-faults.ts";
 import { linksOf, networkOf, proxiesOf, type Fault, type FaultContext } from "./fault.ts";
 
 const LINKS = ["links"] as const;
@@ -24,12 +27,19 @@ function grudge(context: FaultContext, name: GrudgeName): Grudge {
   return GRUDGES[name](idsIn(context), context.rng);
 }
 
+/** Only proxies can tell whether the nodes' connections pass through the fault. */
+function watched({ links }: FaultContext, active: ActiveLinkFault): ActiveLocalFault {
+  if (!(links instanceof Proxies)) return active;
+  return { ...active, isVisible: () => active.links.some((link) => links.isInUse(link)) };
+}
+
 function onLinks(name: string, fault: LinkFault): Fault {
   return {
     name,
     doc: fault.doc,
     needs: LINKS,
-    begin: (context) => fault.begin(linksOf(context), idsIn(context), context.rng),
+    begin: (context) =>
+      watched(context, fault.begin(linksOf(context), idsIn(context), context.rng)),
   };
 }
 
@@ -73,7 +83,8 @@ export const LINK_FAULTS: readonly Fault[] = [
     name: "delay",
     doc: DELAY.doc,
     needs: ["proxies"],
-    begin: (context) => DELAY.begin(proxiesOf(context), idsIn(context), context.rng),
+    begin: (context) =>
+      watched(context, DELAY.begin(proxiesOf(context), idsIn(context), context.rng)),
   },
   onLinks("resets", RESETS),
 ];

@@ -4,14 +4,15 @@ import {
   type SchedulerModules,
 } from "../../../src/test-bench/nemesis/scheduler.ts";
 import type { DisruptionWatch } from "../../../src/test-bench/drivers/quorate-disruption.ts";
-import type { ClusterNode } from "../../support/processes/cluster-node.ts";
-import type { ActiveFault, Fault, FaultContext } from "./fault.ts";
+import { endFaults, type ActiveLocalFault } from "../../../src/test-bench/nemesis/local-faults.ts";
+import type { LocalNode } from "../../../src/test-bench/nemesis/local-node.ts";
+import type { Fault, FaultContext } from "./fault.ts";
 
 /** The faults that must show in the status of the nodes. */
-const DISRUPTING = /^(partition|kill|pause|power)\b/;
+const DISRUPTING = /^(partition|kill(?!-worker)|pause|power)\b/;
 
 /** Schedules faults on a cluster that the harness has started. */
-export class Nemesis extends FaultScheduler<ActiveFault> {
+export class Nemesis extends FaultScheduler<ActiveLocalFault> {
   constructor(
     faults: readonly Fault[],
     context: FaultContext,
@@ -25,7 +26,7 @@ export class Nemesis extends FaultScheduler<ActiveFault> {
       aloneMs: fault.aloneMs,
       async begin() {
         // A cluster that is still recovering from the previous fault need not tolerate another.
-        if (fault.tolerance !== undefined) await context.isHealthy();
+        if (fault.tolerance !== undefined) await context.inspector.isHealthy();
         const active = await fault.begin(context);
         return DISRUPTING.test(fault.name)
           ? { ...active, isVisible: () => watch.isDisrupted([]) }
@@ -33,23 +34,19 @@ export class Nemesis extends FaultScheduler<ActiveFault> {
       },
     }));
     super(
-      { ...TIMING, faults: scheduled, end: (active) => end(active, context) },
+      {
+        ...TIMING,
+        faults: scheduled,
+        settle: () => context.inspector.isHealthy(),
+        end: (active) => endFaults(active, (node) => restart(node, context)),
+      },
       { ...modules, rng: context.rng },
     );
   }
 }
 
-async function end(faults: readonly ActiveFault[], context: FaultContext): Promise<void> {
-  for (const active of faults.toReversed()) await active.end();
-  const down = new Set(faults.flatMap((active) => active.down ?? []));
-  // A fault that corrupted a database restarts its node itself.
-  const intact = [...down].filter(({ mayExit }) => !mayExit);
-  await Promise.all(intact.map((node) => restart(node, context)));
-  for (const active of faults) await active.recovered?.();
-}
-
-async function restart(node: ClusterNode, { unjoinedNodes }: FaultContext): Promise<void> {
+async function restart(node: LocalNode, { unjoinedNodes }: FaultContext): Promise<void> {
   if (!unjoinedNodes.has(node)) return node.restart();
   await node.stop();
-  node.start();
+  await node.start();
 }

@@ -1,6 +1,7 @@
 import process from "node:process";
 import { startFlood } from "../../../src/test-bench/nemesis/flood.ts";
-import { idsOf, type Fault } from "./fault.ts";
+import { idsOf } from "../../../src/test-bench/nemesis/local-faults.ts";
+import type { Fault } from "./fault.ts";
 
 /** Not the workload's bucket, whose subscriber would have to copy the flood. */
 export const FLOOD_BUCKET = "jepsen-flood";

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { Level } from "level";
 import { expect, test } from "vitest";
 import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
-import { flipOneBitInEachTable } from "../../jepsen-like/nemesis/bit-rot.ts";
+import { flipOneBitInEachTable } from "../../../src/test-bench/nemesis/bit-rot.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 function readTables(path: string): readonly Buffer[] {

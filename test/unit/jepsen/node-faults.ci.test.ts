@@ -33,7 +33,7 @@ async function stubNode(folder: string, { id, ready }: { id: string; ready: bool
 describe("the fault that swaps data directories", () => {
   test("skips a node that is not running, such as one that was just wiped", async () => {
     const context = contextOf([{ running: true }, { running: false }]);
-    expect(await swap?.begin(context)).toMatchObject({ what: "swapped: nobody" });
+    expect(await swap?.begin(context)).toMatchObject({ isSkipped: true });
   });
 
   test("accepts that a node exits when started on another's directory, but throws if it becomes ready", async () => {

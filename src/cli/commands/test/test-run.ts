@@ -1,6 +1,6 @@
 import { InvalidArgumentError, Option, type Command } from "commander";
 import { FAULT_KINDS } from "../../../test-bench/nemesis/fault-actions.ts";
-import { TEST_FAULTS } from "../../../test-bench/nemesis/test-faults.ts";
+import { CHECKOUT_FAULTS, TEST_FAULTS } from "../../../test-bench/nemesis/test-faults.ts";
 import { WORKLOAD_ALIASES, WORKLOAD_NAMES } from "../../../test-bench/workload/workload-names.ts";
 import { NODES_MAX } from "../../dev/dev-node.ts";
 import type { KvCommand } from "../../kv-command.ts";
@@ -89,7 +89,7 @@ function faultsOf(text: string): readonly string[] {
   if (text === "none") return [];
   const names = new Set(listOf(text));
   const known = [...TEST_FAULTS.keys()];
-  const faults = known.filter((fault) => names.has(fault));
+  const faults = [...known, ...CHECKOUT_FAULTS.keys()].filter((fault) => names.has(fault));
   if (faults.length > 0 && faults.length === names.size) return faults;
   throw new InvalidArgumentError(
     `It must list some of ${known.join(", ")}. In a checkout, \`npm run jepsen -- doctor\` lists more.`,

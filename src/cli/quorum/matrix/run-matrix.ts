@@ -79,7 +79,7 @@ async function onTemporaryCluster(
     `starting a temporary local cluster of ${nodes} nodes; to test your own, pass --nemesis FILE`,
   );
   const { signal } = shell;
-  return withTemporaryCluster(nodes, shell, ({ control, endpoints }) =>
+  return withTemporaryCluster({ count: nodes }, shell, ({ control, endpoints }) =>
     runScenario(output, {
       shape: { n, mode },
       connection: { endpoints: endpoints.join(",") },

@@ -71,3 +71,23 @@ test("a test run that died before its first operation is inconclusive", () => {
 test("kv test run offers every workload", () => {
   expect(WORKLOAD_NAMES.toSorted()).toEqual([...WORKLOADS.keys()].toSorted());
 });
+
+test("a named fault that was only skipped leaves a run undecided, and an omitted default one warns", () => {
+  const folder = folderWith([put("a", 1, 2)]);
+  const span = { what: "n1", begin: 3, end: 6, active: { from: 4, to: 5 } };
+  const kill = { ...span, fault: "kill", isSeen: true };
+  const skipped = { ...span, fault: "wipe", isSeen: false, isSkipped: true };
+  const reportOf = (spans: readonly object[], needsEveryFault: boolean) => {
+    const lines = spans.map((it) => `${JSON.stringify(it)}\n`);
+    writeFileSync(join(folder, "faults.jsonl"), lines.join(""));
+    const ending = { errors: {}, neverSeen: [] };
+    return checkRun(folder, { ...KILLED_RUN, ending, faults: ["kill", "wipe"], needsEveryFault });
+  };
+  expect(reportOf([kill, skipped], true).neverSeen).toEqual(["an injection of wipe"]);
+  expect(reportOf([kill, skipped, { ...kill, fault: "wipe" }], true).neverSeen).toEqual([]);
+  expect(reportOf([skipped], false).neverSeen).toEqual(["a fault was injected"]);
+  expect(reportOf([kill], false)).toMatchObject({
+    neverSeen: [],
+    warnings: expect.arrayContaining(["the run ended before any wipe: raise --time"]),
+  });
+});

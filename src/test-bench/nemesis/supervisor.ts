@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ClusterNode } from "./cluster-node.ts";
+import type { LocalNode } from "./local-node.ts";
 
 /** A restart delay as in systemd and Compose, so that a node that cannot start does not spin. */
 const RESTART_PAUSE_MS = 200;
@@ -11,12 +11,12 @@ const RESTARTS_MAX = 20;
  * means a requested shutdown.
  */
 export class Supervisor implements AsyncDisposable {
-  readonly #node: ClusterNode;
+  readonly #node: LocalNode;
   readonly #stopped = new AbortController();
   readonly #watching: Promise<void>;
 
   /** The node must already be running. */
-  constructor(node: ClusterNode) {
+  constructor(node: LocalNode) {
     this.#node = node;
     this.#watching = this.#watch();
   }
@@ -37,7 +37,7 @@ export class Supervisor implements AsyncDisposable {
       if (ending === "stopped" || ending.code === 0) return;
       await sleep(RESTART_PAUSE_MS, undefined, { signal }).catch(() => undefined);
       if (signal.aborted) return;
-      this.#node.start();
+      await this.#node.start();
     }
   }
 }
