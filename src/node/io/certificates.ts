@@ -128,7 +128,7 @@ export class Certificates {
       handshakeTimeout: options.headersTimeout,
       rejectUnauthorized: false,
     });
-    if (allowPlaintext) acceptPlaintext(server, { waitMs: options.headersTimeout });
+    beginAtFirstByte(server, { allowPlaintext, waitMs: options.headersTimeout });
     this.#servers.push(server);
     return server;
   }
@@ -296,10 +296,16 @@ function isSame(a: Credentials, b: Credentials): boolean {
 const TLS_HANDSHAKE = 22;
 
 /**
- * Makes an HTTPS server also accept plaintext connections. They are emitted as `secureConnection` too, so listeners
+ * Begins each handshake, and its timeout, at the client's first byte. A client that opens thousands of connections at
+ * once takes seconds to use them.
+ *
+ * With `allowPlaintext`, other connections are accepted too. They are emitted as `secureConnection`, so listeners
  * must expect sockets that are not TLSSockets.
  */
-function acceptPlaintext(server: Server, { waitMs }: { readonly waitMs: number }): void {
+function beginAtFirstByte(
+  server: Server,
+  { allowPlaintext, waitMs }: { readonly allowPlaintext: boolean; readonly waitMs: number },
+): void {
   const beginTls = takeHandshakeListener(server);
   server.on("connection", (socket: Socket) => {
     const giveUp = (): void => void socket.destroy();
@@ -312,7 +318,7 @@ function acceptPlaintext(server: Server, { waitMs }: { readonly waitMs: number }
       socket.off("timeout", giveUp).setTimeout(0);
       if (!(first instanceof Uint8Array)) return giveUp();
       socket.unshift(first);
-      if (first[0] === TLS_HANDSHAKE) beginTls(socket);
+      if (!allowPlaintext || first[0] === TLS_HANDSHAKE) beginTls(socket);
       else server.emit("secureConnection", socket);
       socket.off("error", giveUp);
     });
