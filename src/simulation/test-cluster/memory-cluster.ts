@@ -76,6 +76,9 @@ export class MemoryCluster {
     await time.skipWhile(() => this.#running.some((node) => node.memberStatus.resync));
     const finalise = finaliseChange(systemRng().bytes(IDENTITY_BYTES));
     for (const change of [finalise, ...this.#buckets]) await time.until(this.#first.change(change));
+    // A change is done once a majority has it. A test may cut off the others at once.
+    const { version } = this.#first.clusterConfig;
+    await time.skipWhile(() => this.#running.some((node) => node.clusterConfig.version < version));
     for (const member of this.#members) member.saveDisk();
     await time.jump(Math.max(0, Date.now() - time.wallMs()));
     return urls;
