@@ -15,7 +15,7 @@ export interface Job {
   readonly onError?: (error: unknown) => void;
   /** The worker is stopped from the start. */
   readonly isDisabled?: boolean;
-  /** A run that is due waits while this is true. */
+  /** While this is true, a run that is due waits, and one in progress stays in its next pause. */
   readonly isHeld?: (() => boolean) | undefined;
 }
 
@@ -62,15 +62,8 @@ export class Worker {
 
   /** Sleeps within a run. Returns early once the worker is stopped. */
   async pause(delayMs: number): Promise<void> {
-    if (!this.#isStopped && delayMs > 0) {
-      await new Promise<void>((resolve) => {
-        const timer = this.clock.after(delayMs, () => {
-          this.#pauses.delete(timer);
-          resolve();
-        });
-        this.#pauses.set(timer, resolve);
-      });
-    }
+    if (!this.#isStopped && delayMs > 0) await this.#sleep(delayMs);
+    while (this.#job.isHeld?.() === true && !this.#isStopped) await this.#sleep(HELD_POLL_MS);
     this.resumedAt = this.clock.now();
   }
 
@@ -91,6 +84,16 @@ export class Worker {
     await this.#lastRun;
   }
 
+  #sleep(delayMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.clock.after(delayMs, () => {
+        this.#pauses.delete(timer);
+        resolve();
+      });
+      this.#pauses.set(timer, resolve);
+    });
+  }
+
   /** Replaces the scheduled run. A delay of 0 or less runs the job synchronously, and Infinity schedules nothing. */
   #schedule(delayMs: number): void {
     this.#timer?.cancel();
@@ -102,7 +105,7 @@ export class Worker {
   async #run(): Promise<void> {
     const { everyMs = Infinity, isHeld, onError, retryMs, run } = this.#job;
     this.#isRunning = true;
-    while (isHeld?.() === true && !this.#isStopped) await this.pause(HELD_POLL_MS);
+    if (isHeld?.() === true) await this.pause(0);
     this.#nextAt = Infinity;
     this.resumedAt = this.clock.now();
     let delayMs = everyMs;

@@ -3,6 +3,7 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { KvClient } from "../../../src/client/client.ts";
 import { eventually } from "../../support/eventually.ts";
 import { needs } from "../../support/needs.ts";
 import { DevCluster } from "../../support/processes/dev-cluster.ts";
@@ -58,7 +59,11 @@ test("a partition outlasts a restart, and after a heal without repair only a rea
   await run("put other v -w 3 --timeout 30000");
   // Hints and anti-entropy would have run by now. On a slow machine, this only proves less.
   await new Promise((resolve) => setTimeout(resolve, 3_000));
-  expect(await run("get k -r 1 --timeout 30000", N3)).toBe("old");
+  // A read would query another replica too if n3 were slow, and so repair it.
+  await using client = new KvClient({ endpoints: dev.url(N3), timeoutMs: 30_000 });
+  expect((await client.explain("k")).replicas).toContainEqual(
+    expect.objectContaining({ node: "n3", relation: "behind" }),
+  );
   expect(await run("get k -r all --timeout 30000")).toBe("new");
   await eventually(async () => expect(await run("get k -r 1", N3)).toBe("new"));
 });

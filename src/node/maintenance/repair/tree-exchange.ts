@@ -111,7 +111,8 @@ export class TreeExchange extends Worker {
   ) {
     super(modules.clock, {
       run: () => this.#run(),
-      isHeld: () => modules.isRepairPaused?.() === true && this.#requestedRound <= this.#begunRound,
+      isHeld: () =>
+        modules.isRepairPaused?.() === true && this.#requestedRound <= this.#completedRound,
     });
     this.#options = options;
     this.#modules = modules;

@@ -55,3 +55,15 @@ test("a disabled job never runs", async () => {
   await time.advance(100);
   expect(starts).toEqual([]);
 });
+
+test("a hold keeps a run that has begun in its pause", async () => {
+  let isHeld = false;
+  const { starts, time, worker } = startWorker({ firstMs: 1, isHeld: () => isHeld });
+  await time.advance(5);
+  isHeld = true;
+  await time.advance(1_000);
+  expect([starts, worker.isPending]).toEqual([[1], true]);
+  isHeld = false;
+  await time.advance(1_000);
+  expect(worker.isPending).toBe(false);
+});
