@@ -66,6 +66,8 @@ const SAMPLES: Partial<Record<OptionName, Sample>> = {
   allowAnonymous: { good: "true", bad: "yes" },
   mirrorProxy: { good: "env", bad: "on" },
   console: { good: "off", bad: "false" },
+  loadShedding: { good: "off", bad: "false" },
+  antiEntropyKeysPerSecond: { good: "5000", bad: "-1" },
   corsOrigins: { good: "https://app.example.com", bad: "app" },
   publicNames: { good: "kv.example.com", bad: "http://kv" },
   tlsClients: { good: "verified", bad: "some" },
