@@ -1,5 +1,6 @@
 // The key filter survives restarts and crashes, and is discarded whenever it might lack a stored key.
 import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { open, type FileHandle } from "node:fs/promises";
 import { join } from "node:path";
 import { Level } from "level";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
@@ -73,6 +74,19 @@ test("after a crash, the filter also has the keys that were written since it was
   const crashed = copy();
   expect(await isUsed(crashed)).toBe(true);
   await expectFound(crashed, "old", "new");
+});
+
+test("a filter becomes valid only after the logs are fsynced, so a power cut undoes no deletion that it relies on", async () => {
+  await untilSaved();
+  const file = await open(join(path, "CURRENT"));
+  await file.close();
+  const wasValid: boolean[] = [];
+  const syncs = vi
+    .spyOn(Object.getPrototypeOf(file) as FileHandle, "datasync")
+    .mockImplementation(async () => void wasValid.push(await isUsed(path)));
+  onTestFinished(() => syncs.mockRestore());
+  await storage.close();
+  expect([...new Set(wasValid), await isUsed(path)]).toEqual([false, true]);
 });
 
 test("a filter is discarded if a later key has reached a table", async () => {

@@ -9,9 +9,11 @@
 //
 // A save first notes the end of the newest write-ahead log, and then copies the filter. A key enters the filter before
 // it is written, and bits are never cleared. So the copy lacks only keys that come after the noted position. The flags
-// are copied first, so a partition that becomes complete during the copy is saved as incomplete. A
-// rebuild must not replace the filter while the position is noted: the old one would lack the keys written in between,
-// and the new one the keys whose deletion comes after the position, and may yet be undone by a power cut.
+// are copied first, so a partition that becomes complete during the copy is saved as incomplete. A rebuild must not
+// replace the filter while the position is noted, because the old one would lack the keys written in between.
+//
+// A scan leaves out a deleted key, but a power cut can undo a deletion that was not fsynced. So the save fsyncs the logs
+// after the copy, before it writes the header that makes the file valid.
 //
 // A load adds those keys from the logs. That works only until LevelDB flushes the noted log into a table, so the file
 // is void once the manifest no longer needs that log. Every open of LevelDB retires all logs, so this rule also voids
@@ -198,20 +200,36 @@ export class KeyFilterSaver extends Worker {
       manifest: await fileEndOf(database, current.trimEnd()),
     };
     if (filter.bits !== bits) return this.#save({ unlessNewestLogIs: undefined });
-    await writeFile(join(database, NAME), chunksOf(bits, header));
+    await writeFile(join(database, NAME), chunksOf(bits, header, database));
   }
 }
 
 /** The filter gains keys between the chunks, so each chunk is copied before its checksum is taken. */
-function* chunksOf({ bytes }: KeyBits, header: Header): Generator<Uint8Array> {
+async function* chunksOf(
+  { bytes }: KeyBits,
+  header: Header,
+  database: string,
+): AsyncGenerator<Uint8Array> {
   let checksum = 0;
   for (let at = 0; at < bytes.length; at += CHUNK_BYTES) {
     const chunk = bytes.slice(at, at + CHUNK_BYTES);
     checksum = crc32(chunk, checksum);
     yield chunk;
   }
+  await syncLogs(database);
   const json = Buffer.from(JSON.stringify(header));
   const rest = Buffer.concat([json, Buffer.alloc(CHECKSUM_BYTES)]);
   rest.writeUInt32BE(crc32(json, checksum), json.length);
   yield rest;
+}
+
+async function syncLogs(database: string): Promise<void> {
+  for (const name of (await filesIn(database, "log")).values()) {
+    const path = join(database, name);
+    const file = await open(path, "r").catch(async (error: unknown) => {
+      // LevelDB deletes a log only after its contents are in an fsynced table.
+      if (await exists(path)) throw error;
+    });
+    await file?.datasync().finally(() => file.close());
+  }
 }
