@@ -76,6 +76,12 @@ export class MemoryCluster {
     await time.skipWhile(() => this.#running.some((node) => node.memberStatus.resync));
     const finalise = finaliseChange(systemRng().bytes(IDENTITY_BYTES));
     for (const change of [finalise, ...this.#buckets]) await time.until(this.#first.change(change));
+    // The bucket `default` exists already, so a new N needs a rebalance, and a new R or W may need a repair.
+    await time.skipWhile(() =>
+      [...this.#first.clusterConfig.buckets.values()].some(
+        ({ next, transition }) => next !== undefined || transition !== undefined,
+      ),
+    );
     // A change is done once a majority has it. A test may cut off the others at once.
     const { version } = this.#first.clusterConfig;
     await time.skipWhile(() => this.#running.some((node) => node.clusterConfig.version < version));

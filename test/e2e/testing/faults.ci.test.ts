@@ -61,6 +61,14 @@ test("five nodes split into three groups, and only a key's replicas are shown", 
   expect(Object.values(await five.replicas("k", { bucket: "b" }))).toEqual([["1"], ["1"], ["1"]]);
 });
 
+test.each([
+  { n: 1, r: 1, w: 1 },
+  { n: 3, r: 1, w: 3 },
+])("the bucket `default` has N=$n, R=$r and W=$w from the start", async (sizes) => {
+  await using started = await startTestCluster({ antiEntropy: false, buckets: { default: sizes } });
+  expect(await started.client.explain("k")).toMatchObject(sizes);
+});
+
 test("a delay holds messages in one direction, until their time or a heal", async () => {
   const bucket = "lww";
   await cluster.delay("n1", "n3", 400);
