@@ -120,7 +120,7 @@ export function tombstoneGcNotes(
   const why =
     obstacles.length > 0
       ? `${obstacles.join("; ")}. It resumes automatically once that has ended`
-      : `it waits for a complete scrub on ${namesText(slowest)}. If this persists, raise --anti-entropy-keys-per-second`;
+      : `it waits for a complete scrub on ${namesText(slowest)}. If this persists, raise --anti-entropy-keys-per-second (a scrub reads 1000 by default). It also limits collection, so keep it well above the rate at which keys are deleted or expire`;
   return [
     `tombstone garbage collection is ${durationText(oldest.watermarkAgeMs)} behind, so deleted and expired keys still take disk space: ${why}.`,
   ];
