@@ -41,8 +41,9 @@ const E2E = {
   testTimeout: 300_000,
 };
 
-/** The layers that get their clock injected, and the simulator. */
-const VIRTUAL = "test/{unit/core,unit/coordinator,unit/node,sim}/**";
+/** The simulator, and the layers that get their clock and I/O injected: not `node/io`, `node/http` or `node/main.ts`. */
+const VIRTUAL =
+  "test/{sim,unit/{core,coordinator,node/{background,cluster,maintenance,replica,wiring}}}/**";
 
 export default defineConfig(({ mode }) => {
   const { files, except } = TIERS.get(mode) ?? { files: "*.test.ts", except: [] };

@@ -1,4 +1,4 @@
-# Maintained by hand. test/unit/io/http/openapi.ci.test.ts checks the routes, parameters and headers against the server,
+# Maintained by hand. test/unit/node/http/openapi.ci.test.ts checks the routes, parameters and headers against the server,
 # and provokes every listed status with a real request. test/e2e/openapi lints it, and runs a client generated from it.
 openapi: 3.1.0
 info:

@@ -11,7 +11,7 @@ import type { HttpApi } from "../../src/node/http/http-api.ts";
 import type { Operations, ReadResult } from "../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
 import { needs } from "../support/needs.ts";
-import { startApi } from "../unit/io/http/api.ts";
+import { startApi } from "../unit/node/http/api.ts";
 import { issueCertificates } from "./support/certificates.ts";
 
 const HOST = "Host: n1\r\n";

@@ -7,7 +7,7 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import type { HttpApi, HttpApiOptions } from "../../src/node/http/http-api.ts";
 import { send } from "../support/http/raw-http.ts";
 import { needs } from "../support/needs.ts";
-import { fetchFrom, startApi } from "../unit/io/http/api.ts";
+import { fetchFrom, startApi } from "../unit/node/http/api.ts";
 import { issueCertificates } from "./support/certificates.ts";
 
 describe.skipIf(!needs("openssl"))(

@@ -1,6 +1,6 @@
 // 64 clients read and write while packets between nodes are dropped. "Unaffected" means no error, no consistency
 // violation, no request that takes over a second, and at least half the throughput from the first moment of the fault.
-// test/unit/node/membership/unhealthy-peers.slow.test.ts holds the same faults to tighter limits on virtual time.
+// test/unit/node/cluster/membership/unhealthy-peers.slow.test.ts holds the same faults to tighter limits on virtual time.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import {
   memberStates,

@@ -7,7 +7,7 @@ import { reportPage } from "../../../src/test-bench/report/page.ts";
 import { openBrowser } from "../../support/browser.ts";
 import { needs } from "../../support/needs.ts";
 import { get, put } from "../../unit/test-bench/checker/support/operations.ts";
-import { checkRunFiles } from "../../unit/jepsen/support/run-folder.ts";
+import { checkRunFiles } from "../../unit/jepsen-like/harness/run-folder.ts";
 
 /** Unescaped, this would close an element, an attribute and a script. */
 const HTML_INJECTION = `</td></script><img src="x" onerror='alert(1)'>`;

@@ -11,7 +11,7 @@ import { systemClock } from "../../../src/node/io/system-clock.ts";
 import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { startApi } from "../../unit/io/http/api.ts";
+import { startApi } from "../../unit/node/http/api.ts";
 
 test("a mirror needs both --mirror-ca and a client certificate to reach a cluster that requires mutual TLS", async () => {
   const testCa = CertificateAuthority.create(temporaryFolder(), "ca");

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
 import { expect } from "vitest";
-import { OpenApiDocument } from "../../unit/io/http/openapi-document.ts";
+import { OpenApiDocument } from "../../unit/node/http/openapi-document.ts";
 
 interface Result {
   readonly data: unknown;

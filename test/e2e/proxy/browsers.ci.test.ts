@@ -3,7 +3,7 @@ import { send } from "../../support/http/raw-http.ts";
 import { describeEachProxy } from "../../support/proxy/each-proxy.ts";
 import { startProxy } from "../../support/proxy/proxy.ts";
 import { startProxyWithStubs } from "../../support/proxy/proxy-with-stubs.ts";
-import { startApi } from "../../unit/io/http/api.ts";
+import { startApi } from "../../unit/node/http/api.ts";
 
 const BROWSER = {
   connection: "keep-alive",

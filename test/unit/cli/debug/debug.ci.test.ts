@@ -11,7 +11,7 @@ import type { Activity } from "../../../../src/ports/debug.ts";
 import { freePorts } from "../../../support/processes/free-ports.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
-import { startApi } from "../../io/http/api.ts";
+import { startApi } from "../../node/http/api.ts";
 
 /** A node's report, in which writes to n2 are slow. Reads and writes are histograms: ≤ 1 ms, ≤ 100 ms, and slower. */
 function activity(node: string, intervalMs: number): Activity {

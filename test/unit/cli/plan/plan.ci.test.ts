@@ -5,7 +5,7 @@
 import { describe, expect, test } from "vitest";
 import { problem, FakeNode } from "../../../support/fakes/fake-node.ts";
 import { kv } from "../../../support/processes/shell.ts";
-import { openApiWithVoters } from "../../io/http/api.ts";
+import { openApiWithVoters } from "../../node/http/api.ts";
 import { eventually } from "../../../support/eventually.ts";
 
 /** Each member is ID@ZONE=HOST:PORT. */

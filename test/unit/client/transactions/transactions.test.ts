@@ -4,7 +4,7 @@ import { KvClient, type ClientOptions } from "../../../../src/client/client.ts";
 import { FakeNode, problem, WRITTEN, type Behaviour } from "../../../support/fakes/fake-node.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { openStrong } from "../../coordinator/transactions/support.ts";
-import { startApi } from "../../io/http/api.ts";
+import { startApi } from "../../node/http/api.ts";
 import { errorOf } from "../support.ts";
 
 const COMMITTED = { status: 200, body: '{"writeId":"w","etag":"\\"e\\""}' };

@@ -8,7 +8,7 @@ import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { SimulatedDisk } from "../../../support/virtual/simulated-disk.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { LATENCY_MS, type VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { differingKeys, MODES, valuesAt, writeAt } from "../../node/mirror/support.ts";
+import { differingKeys, MODES, valuesAt, writeAt } from "../../node/maintenance/mirror/support.ts";
 
 const KEYS = Array.from({ length: 200 }, (_, at) => `key${at}`);
 

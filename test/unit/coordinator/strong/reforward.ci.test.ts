@@ -4,7 +4,7 @@ import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
 import { failureOf, LATENCY_MS } from "../../../support/virtual/virtual-cluster.ts";
-import { open } from "../attempts/attempts-cluster.ts";
+import { open } from "../retries/attempts-cluster.ts";
 
 const FAILOVER_MS_MAX = 400;
 const IF_ABSENT = { condition: { ifNoneMatch: ["*"] } };

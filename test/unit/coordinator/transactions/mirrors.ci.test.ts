@@ -5,7 +5,7 @@ import { decodeSiteResponse, encodeSiteRequest } from "../../../../src/core/mess
 import type { KeyedRecord } from "../../../../src/core/mirror/site-messages.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { dropSteps, lockedKeys, put, transact } from "./support.ts";
-import { differingKeys, valuesAt, writeAt } from "../../node/mirror/support.ts";
+import { differingKeys, valuesAt, writeAt } from "../../node/maintenance/mirror/support.ts";
 
 const KEYS = ["x", "y", "z"];
 

@@ -4,7 +4,7 @@ import { parseUsersJson, type Users } from "../../../../src/core/access/users.ts
 import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { clusterConfigText, parseClusterConfig } from "../../../../src/core/layout/config-json.ts";
-import { INITIAL_CONFIG } from "../../io/http/api.ts";
+import { INITIAL_CONFIG } from "../../node/http/api.ts";
 
 function finalAt(release: string): ClusterConfig {
   return { ...INITIAL_CONFIG, finalisation: { release, identity: "0".repeat(16) } };

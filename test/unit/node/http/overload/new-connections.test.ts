@@ -1,0 +1,100 @@
+import { expect, test } from "vitest";
+import { LoadShedder } from "../../../../../src/node/http/overload/load-shedder.ts";
+import { RecordingTelemetry } from "../../../../../src/simulation/adapters/recording-telemetry.ts";
+import { ModelNode } from "./model-node.ts";
+
+/** A shedder whose turns and updates the test runs. */
+function steppedShedder() {
+  let now = 0;
+  const turns: (() => void)[] = [];
+  const updates: (() => void)[] = [];
+  const events: string[] = [];
+  const record = (event: string) => (): void => void events.push(event);
+  const clock = {
+    now: () => now,
+    wallMs: () => now,
+    after: (_: number, action: () => void) => {
+      updates.push(action);
+      return { cancel: () => {} };
+    },
+    soon: (action: () => void) => void turns.push(action),
+  };
+  const shedder = new LoadShedder(
+    {
+      loadShedding: "on",
+      operationsMax: 4_096,
+      requestTimeoutMs: 2_000,
+      requestTimeoutMaxMs: 30_000,
+    },
+    { clock, telemetry: new RecordingTelemetry(), cpuDemand: () => 1 },
+  );
+  return {
+    refuse(count: number): void {
+      for (let nth = 0; nth < count; nth++) shedder.refuse("write", record("429"));
+    },
+    connect(count: number): void {
+      for (let nth = 0; nth < count; nth++)
+        shedder.queueHandshake({
+          address: "service",
+          begin: record(`${nth}`),
+          reset: record("reset"),
+        });
+    },
+    /** @returns what has happened since the previous turn */
+    endTurn(afterMs = 0): string[] {
+      now += afterMs;
+      if (afterMs > 0) updates.shift()?.();
+      turns.shift()?.();
+      return events.splice(0);
+    },
+  };
+}
+
+test("a turn sends 64 refusals", () => {
+  const node = steppedShedder();
+  node.refuse(100);
+  expect([node.endTurn().length, node.endTurn().length]).toEqual([64, 36]);
+});
+
+test("one handshake begins per turn: in order, and the newest first once the queue stands", () => {
+  const node = steppedShedder();
+  node.connect(6);
+  const turns = [node.endTurn(), node.endTurn(), node.endTurn(101), node.endTurn()];
+  expect(turns).toEqual([["0"], ["1"], ["5"], ["4"]]);
+});
+
+test.each([
+  { arrivingMs: 4_500, wasSaturated: false, isReset: false },
+  { arrivingMs: 6_000, wasSaturated: false, isReset: true },
+  { arrivingMs: 1_500, wasSaturated: true, isReset: true },
+])("handshakes arrive too fast: %o", ({ arrivingMs, isReset, wasSaturated }) => {
+  const node = steppedShedder();
+  if (wasSaturated) {
+    node.connect(1);
+    node.endTurn();
+    node.endTurn(100);
+  }
+  const events: string[] = [];
+  for (let ms = 0; ms < 29_000; ms += 100) {
+    if (ms < arrivingMs) node.connect(5);
+    events.push(...node.endTurn(100));
+  }
+  expect(events.includes("reset")).toBe(isReset);
+  expect(events).toHaveLength(arrivingMs / 20);
+});
+
+test("a busy node in overload spends little on a flood of TLS handshakes, but lets each probe in", async () => {
+  const node = new ModelNode({ perSecond: 200, hasTls: true });
+  const surge = node.openLoop(1_000, 8, { patienceMs: 1_000 });
+  await node.time.advance(2_000);
+  const begun = { service: 0, probe: 0 };
+  for (let nth = 0; nth < 1_000; nth++) {
+    const host = nth % 100 === 50 ? "probe" : "service";
+    void node.connect(host).then((hasBegun) => (begun[host] += Number(hasBegun)));
+    await node.time.advance(5);
+  }
+  await node.run(surge);
+  expect(begun.probe).toBe(10);
+  expect(begun.service).toBeGreaterThan(0);
+  expect(begun.service).toBeLessThan(200);
+});

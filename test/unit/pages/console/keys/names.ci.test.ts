@@ -1,0 +1,97 @@
+// The console holds a key as "byte text": a string with one character per byte.
+// `placeOf` parses a console link into its bucket, key or folder prefix, and open pane.
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import {
+  base64urlOf,
+  byteText,
+  byteTextOf,
+  fromPercent,
+  percentOf,
+  textOf,
+} from "../../../../../src/pages/console/keys/names/byte-text.ts";
+import { labelOf } from "../../../../../src/pages/console/keys/names/label.ts";
+import {
+  linkToFolder,
+  linkToKey,
+  placeOf,
+} from "../../../../../src/pages/console/keys/names/place.ts";
+import { forAll } from "../../../core/support/for-all.ts";
+
+/** Keys of any bytes, many of them text. */
+const bytes = fc.oneof(
+  fc.string({ unit: "binary", minLength: 1, maxLength: 20 }).map(byteText),
+  fc
+    .uint8Array({ minLength: 1, maxLength: 20 })
+    .map((some) => Buffer.from(some).toString("latin1")),
+  fc
+    .array(fc.constantFrom("/", "?", "#", "%", "&", "=", "a"), { minLength: 1 })
+    .map((it) => it.join("")),
+);
+const withoutRoutePrefix = (link: string): string => link.replace(/^#\/keys/, "");
+
+describe("the bytes of a key", () => {
+  test("convert to and from text and base64url, and can be percent-encoded", () => {
+    const name = byteTextOf({ key: "Köln" });
+    expect([name.length, textOf(name), percentOf(name)]).toEqual([5, "Köln", "K%C3%B6ln"]);
+    const binary = byteTextOf({ key64: "_wA" });
+    expect([textOf(binary), base64urlOf(binary), percentOf(binary)]).toEqual([
+      undefined,
+      "_wA",
+      "%FF%00",
+    ]);
+  });
+
+  test("are percent-encoded with '+' escaped, because a query would read it as a space", () => {
+    expect(percentOf("c++ /")).toBe("c%2B%2B%20/");
+  });
+
+  test("are decoded from URLs with unescaped characters or truncated escapes", () => {
+    expect(textOf(fromPercent("Köln%"))).toBe("Köln%");
+    expect(fromPercent("a%2")).toBe("a%2");
+  });
+});
+
+describe("the label of a key", () => {
+  test("is its text, with invisible characters and invalid bytes escaped", () => {
+    expect(labelOf(byteText("Köln 🌍"))).toBe("Köln 🌍");
+    expect(labelOf(byteText("a\0b\x1b[31m"))).toBe("a\\x00b\\x1b[31m");
+    expect(labelOf(byteText("evil\u202Egnp.exe"))).toBe("evil\\u202egnp.exe");
+    expect(labelOf("img/\xff\x80")).toBe("img/\\xff\\x80");
+  });
+});
+
+describe("a link to a key or folder", () => {
+  test("round-trips for keys with arbitrary bytes", () => {
+    forAll([bytes, fc.constantFrom("value", "replicas")], (key, pane) => {
+      const link = linkToKey("shop", key, pane);
+      expect(placeOf(withoutRoutePrefix(link))).toEqual({
+        bucket: "shop",
+        key,
+        prefix: undefined,
+        pane,
+      });
+      expect(link).toMatch(/^#[\x21-\x7e]+$/);
+    });
+    forAll([bytes], (prefix) => {
+      const { bucket, ...rest } = placeOf(
+        withoutRoutePrefix(linkToFolder("shop", prefix, "changes")),
+      );
+      expect([bucket, rest]).toEqual(["shop", { key: undefined, prefix, pane: "changes" }]);
+    });
+  });
+
+  test("mirrors the path and query of the HTTP API", () => {
+    expect(linkToKey("shop", "user/ada")).toBe("#/keys/shop/user/ada");
+    expect(linkToFolder("shop", "user/")).toBe("#/keys/shop/?prefix=user/");
+    expect(linkToFolder("shop", "")).toBe("#/keys/shop/");
+  });
+
+  test("accepts literal or encoded slashes, and keeps leading and trailing ones", () => {
+    expect(placeOf("/shop/user%2Fada").key).toBe("user/ada");
+    expect(placeOf("/shop//a//b/").key).toBe("/a//b/");
+    expect(placeOf("").bucket).toBeUndefined();
+    expect(placeOf("/shop")).toMatchObject({ bucket: "shop", key: undefined });
+    expect(placeOf("/shop/a?pane=nonsense").pane).toBe("value");
+  });
+});
