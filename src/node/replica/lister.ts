@@ -1,7 +1,7 @@
 import type { ReplicaResponse, Failure, OnResponse } from "../../core/response.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import { BUCKETS_MAX } from "../../core/layout/bucket-change.ts";
-import { isWithin, orderOf } from "../../core/listing/key-range.ts";
+import { boundsIn, isWithin, orderOf } from "../../core/listing/key-range.ts";
 import { LISTED_RECORD_BYTES_MAX } from "../../core/listing/listed-values.ts";
 import type { PageEntry } from "../../core/listing/merge-pages.ts";
 import { listEntryBytes, type ListPage, type ListRequest } from "../../core/messages/list.ts";
@@ -64,9 +64,10 @@ interface PageOptions {
 
 /**
  * Lists the keys that this replica stores, page by page, in key order across many partitions. It serves client listings
- * and the scrub. There are two ways to build a page:
+ * and the scrub. There are three ways to build a page:
  *
  * - A listing of live keys (`aliveAt`) normally scans the records themselves, with `LiveFinder`.
+ * - The scrub's page of a single partition is one scan, by `MetadataReader`.
  * - If deleted keys are wanted too, or the bucket's records are large, `KeyFinder` first finds the page's keys, and
  *   `MetadataReader` then reads only their records.
  *
@@ -202,7 +203,10 @@ export class Lister {
       });
     }
     // Without `aliveAt`, the timestamp at which keys must be live, the caller wants deleted and expired keys too.
-    if (aliveAt === undefined) return this.#findThenRead(request, deadline);
+    if (aliveAt === undefined) {
+      const page = refusal() ?? (await this.#scrubPage(request));
+      return page ?? this.#findThenRead(request, deadline);
+    }
     if (!this.#bucketsWithLargeRecords.has(range.bucket)) {
       // With values, each entry may also carry a small record in full.
       const valueBytesMax = withValues === true ? keysMax * LISTED_RECORD_BYTES_MAX : 0;
@@ -232,6 +236,25 @@ export class Lister {
     const live = entries.filter(({ value }) => isLive(value, aliveAt));
     // `through` includes the dead keys that were filtered out, so that the next page starts after them.
     return { entries: live, ended, through: entries.at(-1)?.key, scanned: entries.length };
+  }
+
+  /** @returns undefined if the request is not the scrub's for one partition, or if a record is unreadable */
+  async #scrubPage(request: ListRequest): Promise<ListPage | undefined> {
+    const { entriesMax, partitions, range, withRecent, withSizes } = request;
+    const [partition, ...others] = partitions;
+    if (!withRecent || withSizes === true || partition === undefined || others.length > 0)
+      return undefined;
+    const scanned = await this.#metadata.scan(boundsIn(range, partition), entriesMax);
+    if (scanned === undefined) return undefined;
+    const entries: PageEntry<KvRecord>[] = [];
+    let bytes = 0;
+    for (const { key, record } of scanned.metadata) {
+      const entry = { key: keyOfRecordKey(key), value: record };
+      bytes += listEntryBytes(entry);
+      if (bytes > RESPONSE_BYTES_MAX && entries.length > 0) return { entries, ended: false };
+      entries.push(entry);
+    }
+    return { entries, ended: scanned.ended };
   }
 
   async #findThenRead(

@@ -1,7 +1,12 @@
-import type { RecordKey } from "../../core/record-key.ts";
-import { metadataOf, MetadataRecord, valueBytesOf } from "../../core/version/metadata-record.ts";
+import { parseRecordKey, type RecordKey } from "../../core/record-key.ts";
+import {
+  decodeMetadataRecord,
+  metadataOf,
+  MetadataRecord,
+  valueBytesOf,
+} from "../../core/version/metadata-record.ts";
+import type { ScanRange } from "../../ports/storage.ts";
 import { MetadataCache, type CachedMetadata } from "./metadata-cache.ts";
-import type { KnownRecord } from "./store/record-cache.ts";
 import type { Stored } from "./store/stored-records.ts";
 import type { ReplicaModules } from "./replica-modules.ts";
 
@@ -50,6 +55,31 @@ export class MetadataReader {
     }
   }
 
+  /**
+   * Reads the first records of a range in one step, with their recent write ids. {@link read} needs a turn of the event
+   * loop for every few records, and a busy node has few turns.
+   * @returns undefined if anything is unreadable; `read` then finds the cause, and quarantines the key
+   * @throws StorageError
+   */
+  async scan(
+    range: ScanRange,
+    entriesMax: number,
+  ): Promise<
+    { readonly metadata: readonly CachedMetadata[]; readonly ended: boolean } | undefined
+  > {
+    const bounds = { entriesMax, bytesMax: READ_BYTES };
+    const { damaged, ended, entries } = await this.#modules.storage.scanMetadata(range, bounds);
+    if (damaged) return undefined;
+    const metadata: CachedMetadata[] = [];
+    for (const entry of entries) {
+      const key = parseRecordKey(entry.key);
+      const decoded = key && decodeMetadataRecord(key, entry.value);
+      if (key === undefined || decoded?.kind !== "metadata") return undefined;
+      metadata.push(summaryOf(key, decoded, true));
+    }
+    return { metadata, ended };
+  }
+
   async #readTogether(
     keys: readonly RecordKey[],
     withRecent: boolean,
@@ -63,8 +93,10 @@ export class MetadataReader {
     const read = found.map((each, i): MetadataResult => {
       if (each.kind !== "full" && each.kind !== "metadata") return each;
       const key = missing[i];
-      const metadata = key && summaryOf(key, each, withRecent);
-      if (metadata === undefined) return "nothing";
+      const record =
+        each.kind === "metadata" ? each.metadata : each.record && new MetadataRecord(each.record);
+      if (key === undefined || record === undefined) return "nothing";
+      const metadata = summaryOf(key, record, withRecent);
       this.#metadataCache.add(metadata, tickets[i] ?? 0);
       return metadata;
     });
@@ -74,20 +106,13 @@ export class MetadataReader {
   }
 }
 
-/** @returns undefined if the key has no record */
-function summaryOf(
-  key: RecordKey,
-  known: KnownRecord,
-  withRecent: boolean,
-): CachedMetadata | undefined {
-  const record = known.kind === "full" ? known.record : known.metadata.record;
-  if (record === undefined) return undefined;
+function summaryOf(key: RecordKey, stored: MetadataRecord, withRecent: boolean): CachedMetadata {
   return {
     key,
-    record: metadataOf(key, record, withRecent),
+    record: metadataOf(key, stored.record, withRecent),
     withRecent,
-    recordBytes: record.bytes.length,
-    valueBytes: valueBytesOf(known.kind === "full" ? new MetadataRecord(record) : known.metadata),
+    recordBytes: stored.record.bytes.length,
+    valueBytes: valueBytesOf(stored),
   };
 }
 

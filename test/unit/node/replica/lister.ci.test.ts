@@ -3,7 +3,7 @@
 
 // A page has `ended` if it is the last; a page of live keys otherwise resumes after the key `through`. Notation:
 // writeOf(key, value, timestampMs, writeId, expiresAtMs). An undefined value is a delete.
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { EMPTY_BYTES, utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
@@ -11,6 +11,7 @@ import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseKey, type Key } from "../../../../src/core/ids.ts";
 import type { ListResponse, ListRequest } from "../../../../src/core/messages/list.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
+import { StoredRecords } from "../../../../src/node/replica/store/stored-records.ts";
 import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { storageKeyOf, refused, ReplicaHarness, writeOf, type ReplicaOptions } from "../support.ts";
 
@@ -39,6 +40,7 @@ function requestPage(
     entriesMax = 1_000,
     aliveAt,
     keys,
+    withRecent = false,
   } = request;
   const responses: ReplicaResponse<ListResponse>[] = [];
   const range = {
@@ -47,7 +49,7 @@ function requestPage(
     after: after === undefined ? undefined : parseKey(utf8(after)),
   };
   harness.replica.list(
-    { range, partitions, entriesMax, withRecent: false, aliveAt, keys: keys?.map(keyOf) },
+    { range, partitions, entriesMax, withRecent, aliveAt, keys: keys?.map(keyOf) },
     harness.time.now() + withinMs,
     (response) => responses.push(response),
   );
@@ -104,6 +106,28 @@ describe("listing a replica's stored keys", () => {
       expect(all).toEqual(KEYS);
     },
   );
+
+  test("the scrub's page of a partition is the same as any other, but needs no lookups", async () => {
+    const keys = Array.from({ length: 2_000 }, (_, i) => `key-${i}`);
+    const inPartition = keys.filter((key) => partitionOfRecordKey(storageKeyOf(key)) === 0);
+    const harness = await harnessWith(inPartition);
+    const [first = "", second = ""] = inPartition.toSorted();
+    harness.write(writeOf(first, undefined, 2_000));
+    harness.write(writeOf(second, "large".repeat(10_000), 2_000));
+    await harness.settle();
+    const lookups = vi.spyOn(StoredRecords.prototype, "getMetadata");
+    onTestFinished(() => lookups.mockRestore());
+    for (const request of [{}, { entriesMax: 3 }, { after: first }]) {
+      const scrubbed = { ...request, withRecent: true };
+      lookups.mockClear();
+      const { ended, entries } = await listPage(harness, { ...scrubbed, partitions: [0] });
+      expect(lookups).not.toHaveBeenCalled();
+      const both = await listPage(harness, { ...scrubbed, partitions: [0, 1] });
+      expect(lookups).toHaveBeenCalled();
+      expect(entries.length).toBeGreaterThan(2);
+      expect({ ended, entries }).toEqual({ ended: both.ended, entries: both.entries });
+    }
+  });
 
   test("returns only the keys of the requested partitions", async () => {
     const harness = await harnessWith(KEYS);
