@@ -19,7 +19,7 @@ import { buildProgram } from "./program.ts";
 
 const SAMPLES = 240;
 /** Counting the rows reads a whole database, so only every so many samples have them. */
-const SAMPLES_PER_COUNT = 4;
+const SAMPLES_PER_COUNT = 10;
 /** The default pause between scrubs is this share of the default grace period. */
 const SCRUB_PAUSE_SHARE = 1 / 6;
 
