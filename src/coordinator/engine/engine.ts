@@ -34,7 +34,7 @@ export class Engine implements Scheduler {
   readonly #outboxes: Outbox<unknown, unknown>[] = [];
   /** In no order. */
   readonly #running: Scheduled[] = [];
-  /** How many of those wait for replicas. A forward does not count: the rounds of a local sequencer are its own. */
+  /** How many of those wait for replicas. A phase that `delegates` does not count. */
   #busyCount = 0;
   #expectsMoreUntil: Instant = -Infinity;
   #timer: Timer | undefined;
@@ -68,8 +68,8 @@ export class Engine implements Scheduler {
       outboxes.splice(outboxes.indexOf(outbox), 1);
       this.#fanOut(outbox);
     };
-    // A batch is complete already, and so is a write phase, which starts from the shared response to its query.
-    const mayGrow = outbox.batch === undefined && phase.name !== "write";
+    // A batch is complete already.
+    const mayGrow = outbox.batch === undefined && phase.sendsAtOnce !== true;
     if (mayGrow && this.#isBusy) this.#modules.clock.soon(flush);
     else void Promise.resolve().then(flush);
   }
@@ -99,7 +99,7 @@ export class Engine implements Scheduler {
   #fanOut<I, T>(outbox: Outbox<I, T>): void {
     const fanOut = new FanOut(outbox, this, this.#modules);
     fanOut.index = this.#running.push(fanOut) - 1;
-    if (outbox.phase.name !== "forward") this.#busyCount += 1;
+    if (outbox.phase.delegates !== true) this.#busyCount += 1;
     try {
       const sharers = fanOut.start();
       if (sharers > 1) this.#expectsMoreUntil = this.#modules.clock.now() + NEXT_BURST_MS_MAX;
@@ -113,7 +113,7 @@ export class Engine implements Scheduler {
     if (this.#running[fanOut.index] !== fanOut) return;
     const last = this.#running.pop() ?? fanOut;
     if (last !== fanOut) this.#running[(last.index = fanOut.index)] = last;
-    if (fanOut.phase.name !== "forward") this.#busyCount -= 1;
+    if (fanOut.phase.delegates !== true) this.#busyCount -= 1;
     if (this.#running.length > 0) return;
     this.#timer?.cancel();
     this.#timerAt = Infinity;

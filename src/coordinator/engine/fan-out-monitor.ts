@@ -2,79 +2,72 @@ import type { Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { spanNameOf, type Span } from "../../ports/tracing.ts";
 import type { Hedging } from "./hedging.ts";
-import { labelOf, type PhaseName, type Recipient } from "./phase.ts";
+import { labelOf, type Phase, type Recipient } from "./phase.ts";
 import type { RoundEnd, SentRequest } from "./round.ts";
 
+type MonitoredPhase = Pick<Phase<never, never>, "label" | "name" | "setsHedgingDelay">;
 type Message = SentRequest & Pick<Recipient, "isLocal" | "span">;
 
 /** Measures the messages of one fan-out: for metrics, spans and the hedging delay. It counts messages, not keys. */
 export class FanOutMonitor {
-  readonly #name: PhaseName;
+  readonly #phase: MonitoredPhase;
+  readonly #label: string;
   readonly #hedging: Hedging;
   readonly #metrics: Telemetry["metrics"];
   #span: Span | undefined;
   #hedged: SentRequest[] | undefined;
-  #isOverBudget = false;
 
-  constructor(name: PhaseName, hedging: Hedging, { metrics }: Telemetry) {
-    this.#name = name;
+  constructor(phase: MonitoredPhase, hedging: Hedging, { metrics }: Telemetry) {
+    this.#phase = phase;
+    this.#label = labelOf(phase);
     this.#hedging = hedging;
     this.#metrics = metrics;
   }
 
   /** @param sharers how many single requests share the messages */
   begin(traced: Span | undefined, sharers: number): void {
-    this.#span = traced?.child(`${spanNameOf(this.#name)} phase`);
-    if (sharers > 0) this.#metrics.sharedRoundRequests.with(labelOf(this.#name)).add(sharers);
-  }
-
-  /** Takes one hedged request from the node's budget. @returns false if the budget is exhausted */
-  takeHedge(): boolean {
-    if (this.#hedging.take()) return true;
-    this.#isOverBudget = true;
-    return false;
+    this.#span = traced?.child(`${spanNameOf(this.#phase.name)} phase`);
+    if (sharers > 0) this.#metrics.sharedRoundRequests.with(this.#label).add(sharers);
   }
 
   /** @returns the message's span. That ends with the response, which may arrive after the fan-out has ended. */
   sending(message: Message, isTraced: boolean): Span | undefined {
     const { isLocal, node, reason } = message;
     // A spare request is a hedged one, or a fallback after a failure.
-    if (reason !== "initial") this.#metrics.spareRequests.with(labelOf(this.#name)).add();
+    if (reason !== "initial") this.#metrics.spareRequests.with(this.#label).add();
     if (reason === "hedged") (this.#hedged ??= []).push(message);
     if (!isTraced) return undefined;
     return this.#span?.child(
-      `${spanNameOf(this.#name)} on ${node}${reason === "initial" ? "" : ` (${reason})`}`,
+      `${spanNameOf(this.#phase.name)} on ${node}${reason === "initial" ? "" : ` (${reason})`}`,
       { "quorate.replica": node, "quorate.request": reason },
       // The span's kind in OpenTelemetry: a remote call, unless the replica is local.
       isLocal ? undefined : "client",
     );
   }
 
-  /**
-   * The hedging delay is derived from the response times of reads and timestamp queries. Listings feed a separate
-   * delay, because they have their own `Hedging`. Writes and `forward` requests are excluded because they wait
-   * for disks. The local replica and hedged requests are excluded because their times are not representative.
-   */
+  /** The local replica and hedged requests do not set the hedging delay: their times are not representative. */
   received({ failure, isLocal, node, reason, span, tookMs }: Message): void {
-    const name = this.#name;
-    this.#metrics.replicaAnswers.with(node, labelOf(name), failure ?? "ok").add();
+    this.#metrics.replicaAnswers.with(node, this.#label, failure ?? "ok").add();
     span?.end(failure);
     if (tookMs === undefined) return;
-    this.#metrics.replicaDuration.with(node, labelOf(name)).observe(tookMs / 1_000);
+    this.#metrics.replicaDuration.with(node, this.#label).observe(tookMs / 1_000);
     if (isLocal || reason === "hedged") return;
-    if (name === "read" || name === "timestamp" || name === "list")
-      this.#hedging.recordResponse(tookMs);
+    if (this.#phase.setsHedgingDelay === true) this.#hedging.recordResponse(tookMs);
   }
 
+  /** A round that has not met its quorum ends its span with an error. */
   endTrace(end: RoundEnd): void {
     this.#span?.end(end === "met" ? undefined : end);
   }
 
   end(end: RoundEnd, tookMs: Instant): void {
     const { hedges, roundDuration } = this.#metrics;
-    roundDuration.with(labelOf(this.#name), end).observe(tookMs / 1_000);
+    roundDuration.with(this.#label, end).observe(tookMs / 1_000);
     for (const hedge of this.#hedged ?? [])
       hedges.with(hedge.tookMs === undefined ? "wasted" : "won").add();
-    if (this.#isOverBudget) hedges.with("over-budget").add();
+  }
+
+  countOverBudget(): void {
+    this.#metrics.hedges.with("over-budget").add();
   }
 }

@@ -5,32 +5,22 @@ import type { BaseModules } from "../../ports/base-modules.ts";
 import type { Buggify } from "../../ports/buggify.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
-import type { Span } from "../../ports/tracing.ts";
 import { TIMER_GRAIN_MS } from "./deadline.ts";
 import { FanOutMonitor } from "./fan-out-monitor.ts";
+import { HedgeTimer } from "./hedge-timer.ts";
 import type { Hedging } from "./hedging.ts";
+import { lingerEnd, lingers } from "./lingering.ts";
 import type { Outbox } from "./outbox.ts";
-import { precedesWrite, type Phase, type Recipient } from "./phase.ts";
+import type { Phase, Recipient } from "./phase.ts";
 import { queryOrder, SharedOrder } from "./replica-order.ts";
 import {
-  hasResponded,
   noteResponse,
+  type Message,
   type Round,
   type RoundEnd,
   type SentRequest,
 } from "./round.ts";
-
-/**
- * How long the keys of a batch wait for each other before their write phase. It is long, because a split write phase
- * doubles the messages and commits just when the nodes are overloaded.
- */
-const LINGER_MS = 500;
-/** The same on a sequencer, where they hold their keys' locks. */
-const LOCKED_LINGER_MS = 100;
-/** They wait for at most this share of the remaining time. */
-const LINGER_SHARE = 0.25;
-/** After this share of its timeout, a fan-out splits its messages even if the hedging budget is exhausted. */
-const FREE_SPLIT_SHARE = 0.5;
+import { awaitedMessages, grantsSplit, isSplittable } from "./splitting.ts";
 
 export interface FanOutModules extends BaseModules {
   readonly buggify: Buggify;
@@ -48,20 +38,21 @@ export interface Scheduler {
 export interface Scheduled {
   /** Its place in the engine's list. */
   index: number;
-  readonly phase: Pick<Phase<never, never>, "name">;
+  readonly phase: Pick<Phase<never, never>, "delegates">;
   readonly dueAt: Instant;
   wake(now: Instant): void;
-}
-
-interface Message<I, T> extends SentRequest, Recipient {
-  rounds: Round<I, T>[];
-  span: Span | undefined;
 }
 
 /**
  * Runs the rounds of one outbox, with one message per replica. Each round has its own replicas and quorum, and ends by
  * itself. Every event, whether the start, a response or the timer, updates the rounds, and then calls `#advance`, which
  * sends the requests that they have queued and resumes the operations whose round has ended.
+ *
+ * It follows three policies, each in its own file:
+ *
+ * - Hedging (`hedge-timer.ts`): if a replica is slow, query another one.
+ * - Splitting (`splitting.ts`): if a message for several clients' keys is slow, repeat it key by key.
+ * - Lingering (`lingering.ts`): the keys of a batch wait for each other, to share their next phase too.
  */
 export class FanOut<I, T> implements Scheduled {
   index = -1;
@@ -83,38 +74,36 @@ export class FanOut<I, T> implements Scheduled {
   #outcome: RoundEnd = "met";
   #isSending = false;
   #isExpiring = false;
+  /** undefined if overdue responses would change nothing. */
+  #hedgeTimer: HedgeTimer | undefined;
   #maySplit: boolean;
-  #hasUsedBudget = false;
-  /** When responses are next considered overdue, and when lingering ends. */
-  #overdueAt = Infinity;
   #lingersUntil = Infinity;
   /** Fault injection for the simulator. */
   #sendsLeft = Infinity;
 
   constructor(outbox: Outbox<I, T>, scheduler: Scheduler, modules: FanOutModules) {
-    const { batch, phase, rounds } = outbox;
+    const { phase, rounds } = outbox;
     this.phase = phase;
     this.#outbox = outbox;
     this.#modules = modules;
     this.#scheduler = scheduler;
     this.#hedging = rounds[0]?.hedging ?? scheduler.hedging;
-    this.#monitor = new FanOutMonitor(phase.name, this.#hedging, modules.telemetry);
+    this.#monitor = new FanOutMonitor(phase, this.#hedging, modules.telemetry);
     this.#begunAt = modules.clock.now();
     this.#pending = rounds.length;
-    const isRead = phase.name === "read" || phase.name === "timestamp";
-    this.#maySplit = isRead && batch === undefined && rounds.length > 1;
+    this.#maySplit = isSplittable(outbox);
   }
 
   get dueAt(): Instant {
     const deadline = this.#isExpiring ? Infinity : this.#outbox.deadline;
-    return Math.min(deadline, this.#overdueAt, this.#lingersUntil);
+    return Math.min(deadline, this.#hedgeTimer?.dueAt ?? Infinity, this.#lingersUntil);
   }
 
   /** @returns how many single requests share the messages */
   start(): number {
     const { buggify, replicas } = this.#modules;
     const { deadline, rounds, traced } = this.#outbox;
-    const { keepsOrder = false, name, usesDigests = false } = this.phase;
+    const { keepsOrder = false, storesVersion = false, usesDigests = false } = this.phase;
     const now = this.#begunAt;
     let order: SharedOrder | undefined;
     const isLate = now >= deadline;
@@ -142,10 +131,9 @@ export class FanOut<I, T> implements Scheduled {
     if (isWatched) {
       // More messages mean more slow ones. If one key starts with 2 requests, 6 messages add as much as 3 such keys.
       this.#hedging.addRoundToBudget(this.#queued.length / Math.max(1, rounds[0]?.first ?? 1));
-      this.#overdueAt = now + this.#hedging.delayMs;
+      this.#hedgeTimer = new HedgeTimer(this.#hedging, now);
     }
-    if ((name === "write" || name === "accept") && buggify("write-reaches-one-replica"))
-      this.#sendsLeft = 1;
+    if (storesVersion && buggify("write-reaches-one-replica")) this.#sendsLeft = 1;
     this.#sendQueued();
     // A quorum may be met by what it knew before the round.
     for (const round of rounds) this.#decide(round, now);
@@ -171,7 +159,8 @@ export class FanOut<I, T> implements Scheduled {
       // If this process was stalled, let this turn of the event loop read the responses that arrived in time.
       this.#modules.clock.soon(() => this.#expire());
     }
-    if (this.#overdueAt < dueUpTo) this.#onOverdue(now);
+    const timer = this.#hedgeTimer;
+    if (timer !== undefined && timer.dueAt < dueUpTo) this.#onOverdue(timer, now);
     this.#advance(now);
     if (this.#lingersUntil < dueUpTo) this.#resumeEnded();
   }
@@ -183,54 +172,28 @@ export class FanOut<I, T> implements Scheduled {
     this.#advance(now);
   }
 
-  /**
-   * Runs after the current hedging delay, again at the longest delay, and then at that interval while a replica is
-   * left, because the budget may allow a hedged request later. The hedged requests of one moment count as one in the
-   * budget, because they usually replace one message.
-   */
-  #onOverdue(now: Instant): void {
-    const { delayMs, delayMsMax } = this.#hedging;
+  #onOverdue(timer: HedgeTimer, now: Instant): void {
     const { deadline, rounds } = this.#outbox;
-    const isLongOverdue = this.#begunAt + delayMsMax - now < TIMER_GRAIN_MS;
-    let isAllowed: boolean | undefined;
-    const takeHedge = (): boolean => (isAllowed ??= this.#monitor.takeHedge());
+    const isLongOverdue = timer.isLongOverdue(now);
     for (const round of rounds) {
       if (isLongOverdue && round.end === undefined) {
         round.quorum.noteLongDelay?.();
         this.#decide(round, now);
       }
-      while (round.end === undefined) {
-        const hedge = round.wantedHedge(now, delayMs, this.#modules.replicas);
-        if (hedge === "none" || (hedge === "charged" && !takeHedge())) break;
+      while (round.end === undefined && timer.grantsHedge(round, now, this.#modules.replicas))
         this.#queue(round, "hedged", now);
-      }
     }
     this.#sendQueued();
-    this.#hasUsedBudget ||= isAllowed === true;
-    if (isLongOverdue && this.#maySplit && this.#pending > 0) {
-      // Overload or distance makes every fan-out overdue, and splitting them all would multiply the load.
-      const isUrgent = now - this.#begunAt >= (deadline - this.#begunAt) * FREE_SPLIT_SHARE;
-      if (isUrgent || this.#hasUsedBudget || takeHedge()) this.#split();
+    const wantsSplit = isLongOverdue && this.#maySplit && this.#pending > 0;
+    if (wantsSplit && grantsSplit(timer, { begunAt: this.#begunAt, deadline, now })) {
+      this.#maySplit = false;
+      for (const [round, message] of awaitedMessages(rounds))
+        this.#repeat(round, message, "successes");
     }
-    const goesOn = rounds.some(({ end, next }) => !end && (this.#maySplit || next !== undefined));
-    if (!isLongOverdue) this.#overdueAt = this.#begunAt + delayMsMax;
-    else this.#overdueAt = goesOn ? now + delayMsMax : Infinity;
-  }
-
-  /**
-   * Repeats the overdue requests key by key. A replica responds only when it has read every key of a message, so one
-   * client's slow disk read would delay the cached keys of the others. The original messages still count: they are
-   * ahead if the delay is in the network.
-   */
-  #split(): void {
-    this.#maySplit = false;
-    for (const round of this.#outbox.rounds) {
-      for (const request of round.requests) {
-        const isShared = isMessage(request) && request.rounds.length > 1;
-        if (isShared && round.end === undefined && !hasResponded(request))
-          this.#repeat(round, request, "successes");
-      }
-    }
+    const maySendMore = rounds.some(
+      ({ end, next }) => !end && (this.#maySplit || next !== undefined),
+    );
+    timer.reset(now, maySendMore);
   }
 
   /** Asks a replica again, for one key. @param counts after a failure, a pending original may still succeed */
@@ -254,6 +217,7 @@ export class FanOut<I, T> implements Scheduled {
       this.#queue(round, round.requests.length < round.first ? "initial" : "fallback", now);
   }
 
+  /** Adds the round's request to the message for its next replica. */
   #queue(round: Round<I, T>, reason: SentRequest["reason"], now: Instant): void {
     const { next: node, requests } = round;
     assert(node !== undefined, "a replica is left");
@@ -371,22 +335,17 @@ export class FanOut<I, T> implements Scheduled {
     if (this.#pending > 0) return;
     this.#scheduler.remove(this);
     this.#monitor.end(this.#outcome, now - this.#begunAt);
+    if (this.#hedgeTimer?.wasOverBudget === true) this.#monitor.countOverBudget();
   }
 
-  /** The keys of a batch wait for each other before a write phase, so that they share that too. */
   #advance(now: Instant): void {
     // A synchronous response leaves the rest to the event that is sending.
     if (this.#isSending) return;
     this.#sendQueued();
     if (this.#ended.length === 0) return;
-    const { batch, deadline, rounds } = this.#outbox;
-    const { name } = this.phase;
-    if (this.#pending === 0 || batch === undefined || !precedesWrite(name))
-      return this.#resumeEnded();
+    if (this.#pending === 0 || !lingers(this.#outbox)) return this.#resumeEnded();
     if (this.#lingersUntil !== Infinity) return;
-    // A sequencer gives each key its own deadline.
-    const lingerMs = rounds[0]?.deadline === rounds[1]?.deadline ? LINGER_MS : LOCKED_LINGER_MS;
-    this.#lingersUntil = now + Math.min(lingerMs, (deadline - now) * LINGER_SHARE);
+    this.#lingersUntil = lingerEnd(this.#outbox, now);
     this.#scheduler.wakeAt(this.#lingersUntil, now);
   }
 
@@ -396,10 +355,6 @@ export class FanOut<I, T> implements Scheduled {
     this.#lingersUntil = Infinity;
     for (const round of ended) round.resume();
   }
-}
-
-function isMessage(request: SentRequest): request is Message<unknown, unknown> {
-  return "rounds" in request;
 }
 
 function maySend(round: Pick<Round<never, never>, "maySend">): boolean {

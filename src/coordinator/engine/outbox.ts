@@ -17,7 +17,7 @@ const SINGLE_SLACK_MS_MAX = 10;
  * - They are of one bucket, because a replica refuses a whole message if one of its buckets has been removed.
  * - Their deadlines are close, because a message has one.
  * - They are all of one batch, or all of single requests. A replica responds when it has served every key of a message,
- *   so one slow disk read delays them all. Overdue reads of single requests are therefore repeated (`FanOut`).
+ *   so one slow disk read delays them all. Overdue reads of single requests are therefore repeated (`splitting.ts`).
  * - At most one request is traced, because a message has one trace context.
  */
 export class Outbox<I, T> {

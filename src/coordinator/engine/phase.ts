@@ -5,29 +5,16 @@ import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { Span } from "../../ports/tracing.ts";
 
 /**
- * - `timestamp`: the query for a key's highest timestamp, before a write
- * - `forward`: hands an operation to its sequencer
- * - `promise`, `accept`: the two phases of Paxos
- * - `write-back`: read repair
- * - `explain`: reads a key's replicas for an operator's diagnosis
- */
-export type PhaseName =
-  | "read"
-  | "timestamp"
-  | "forward"
-  | "promise"
-  | "accept"
-  | "write"
-  | "write-back"
-  | "explain"
-  | "list";
-
-/**
  * One kind of request to replicas. Only rounds with the same `Phase` object share messages. `I` is what is sent for a
  * key, and `T` a replica's response for it.
+ *
+ * The protocols define the phases. The engine treats them differently only by the properties below, never by name.
  */
 export interface Phase<I, T> {
-  readonly name: PhaseName;
+  /** For traces, metrics and logs. */
+  readonly name: string;
+  /** Replaces `name` in metrics and logs, which keep the names of earlier releases. */
+  readonly label?: string;
   /** Sends the request for one key. Without it, one key travels in the request for several. */
   readonly send?: (to: Recipient, item: I, onResponse: OnResponse<T>) => void;
   /** Sends the request for several keys. Without it, each round has its own messages. */
@@ -38,8 +25,24 @@ export interface Phase<I, T> {
   readonly omitsValue?: (response: T) => boolean;
   /** The replicas are contacted in the round's order. By default the cheapest come first. */
   readonly keepsOrder?: boolean;
+  /** Its response times set the hedging delay. That does not suit a phase that waits for an fsync. */
+  readonly setsHedgingDelay?: boolean;
+  /** An overdue message for several keys is repeated key by key (`splitting.ts`). A repeat must be harmless. */
+  readonly splitsWhenOverdue?: boolean;
+  /**
+   * A write phase follows. The keys of a batch wait for each other to share it (`lingering.ts`). A quorum that is met
+   * after the deadline is useless, because no write starts then.
+   */
+  readonly precedesWrite?: boolean;
+  /** Its rounds start together, from the shared response to their last phase. So even a busy node waits for no more. */
+  readonly sendsAtOnce?: boolean;
+  /** The recipient runs the operation in rounds of its own. If it is local, only those make the engine busy. */
+  readonly delegates?: boolean;
+  /** It stores a new version. The simulator may let it reach only one replica, as if the node had crashed. */
+  readonly storesVersion?: boolean;
 }
 
+/** Where one message goes. */
 export interface Recipient {
   readonly node: NodeId;
   readonly replica: PeerHandler;
@@ -50,13 +53,6 @@ export interface Recipient {
   readonly span: Span | undefined;
 }
 
-/** Whether a write phase follows. A quorum that is met after the deadline is then useless, because none starts. */
-export function precedesWrite(name: PhaseName): boolean {
-  return name === "timestamp" || name === "promise";
-}
-
-/** A phase's name in metrics and logs, which keep the names of earlier releases. */
-export function labelOf(name: PhaseName): string {
-  if (name === "timestamp") return "learn";
-  return name === "forward" ? "mint" : name;
+export function labelOf({ label, name }: Pick<Phase<never, never>, "label" | "name">): string {
+  return label ?? name;
 }

@@ -4,11 +4,11 @@ import type { Verdict } from "../../core/quorum/tally.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { reasonText, type ReplicaResponse } from "../../core/response.ts";
 import type { Instant } from "../../ports/clock.ts";
-import type { Replicas } from "../../ports/replicas.ts";
+import type { Span } from "../../ports/tracing.ts";
 import type { Caller } from "./caller.ts";
-import { TIMER_GRAIN_MS, type Deadline, type LoggedPhase } from "./deadline.ts";
+import type { Deadline, LoggedPhase } from "./deadline.ts";
 import type { Hedging } from "./hedging.ts";
-import { labelOf, precedesWrite, type Phase } from "./phase.ts";
+import { labelOf, type Phase, type Recipient } from "./phase.ts";
 
 /** Why a round ended: its quorum was met, could no longer be met, or ran out of time. */
 export type RoundEnd = "met" | "unreachable" | "deadline";
@@ -42,6 +42,12 @@ export interface SentRequest {
   failure: string | undefined;
 }
 
+/** One request to one replica, for the keys of these rounds. */
+export interface Message<I, T> extends SentRequest, Recipient {
+  rounds: Round<I, T>[];
+  span: Span | undefined;
+}
+
 interface RoundOptions<I, T, Q> {
   readonly phase: Phase<I, T>;
   readonly item: NoInfer<I>;
@@ -58,16 +64,13 @@ interface RoundOptions<I, T, Q> {
   readonly hedging?: Hedging;
 }
 
-/** The local replica is suspect after this long without a response. The failure detector covers only peers. */
-const LOCAL_SILENCE_MS_MAX = 300;
-
 /**
  * One phase of an operation on one key: a request to its replicas, until the quorum has a verdict or the deadline
  * passes. A round decides whom to contact and when it is over. It has no timer and sends nothing: the `Engine` does.
  *
  * Only the `first` replicas are contacted at once. A failed request is immediately replaced by a fallback request to
- * the next replica, and a slow one triggers a hedged request. One dead or slow replica therefore delays an operation
- * but does not fail it.
+ * the next replica, and a slow one triggers a hedged request (`HedgeTimer`). One dead or slow replica therefore delays
+ * an operation but does not fail it.
  */
 export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
   readonly phase: Phase<I, T>;
@@ -142,26 +145,6 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
   }
 
   /**
-   * Whether a hedged request should go to the `next` replica. Each replica that has not responded gets one. It is
-   * `free` of the budget if the failure detector suspects that replica, unless it suspects the recipient too: if all
-   * replicas are slow from overload, free requests would keep them overloaded.
-   */
-  wantedHedge(
-    now: Instant,
-    delayMs: number,
-    replicas: Pick<Replicas, "isPrompt" | "self">,
-  ): "none" | "free" | "charged" {
-    const { next, requests } = this;
-    const unanswered = requests.filter((it) => it.reason !== "hedged" && !hasResponded(it));
-    const covered = requests.filter((request) => covers(request, now - delayMs)).length;
-    if (next === undefined || covered >= unanswered.length) return "none";
-    const suspects = unanswered.filter(({ node, sentAt }) =>
-      node === replicas.self ? now - sentAt >= LOCAL_SILENCE_MS_MAX : !replicas.isPrompt(node),
-    ).length;
-    return covered < suspects && replicas.isPrompt(next) ? "free" : "charged";
-  }
-
-  /**
    * Passes a replica's response to the quorum. Each replica counts once, even if it was asked twice.
    *
    * @param shared the message, if it had several keys; it already records its own result
@@ -205,7 +188,7 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
   endAt(now: Instant, deadline: Instant): RoundEnd | undefined {
     const verdict = this.quorum.verdict();
     if (verdict === "pending") return undefined;
-    const isResult = verdict === "met" && !precedesWrite(this.phase.name);
+    const isResult = verdict === "met" && this.phase.precedesWrite !== true;
     // `countsUntil` ends a grace period: a result that was merely read late beats a timeout.
     const until = isResult ? this.deadline.countsUntil : deadline;
     return now > until ? "deadline" : verdict;
@@ -242,7 +225,7 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
       tookMs === undefined ? (failure ?? "silent") : Math.round(tookMs),
     ]);
     const replicas = Object.fromEntries(times) as Record<string, number | string>;
-    return { phase: labelOf(this.phase.name), ms: this.#tookMs, end: this.end, replicas };
+    return { phase: labelOf(this.phase), ms: this.#tookMs, end: this.end, replicas };
   }
 }
 
@@ -257,11 +240,4 @@ export function noteResponse(
 ): void {
   if (response.kind === "ok") request.tookMs = now - request.sentAt;
   else request.failure = response.reason;
-}
-
-/** Whether a hedged request covers for a slow replica: it succeeded, or is not overdue yet. */
-function covers({ reason, sentAt, failure, tookMs }: SentRequest, overdueUpTo: Instant): boolean {
-  if (reason !== "hedged" || failure !== undefined) return false;
-  // A timer may fire up to one tick early, and the request must count as overdue by then.
-  return tookMs !== undefined || sentAt > overdueUpTo + TIMER_GRAIN_MS;
 }

@@ -12,6 +12,9 @@ import type { RoundModules } from "../engine/engine.ts";
  */
 const LOCKED_LEFT_SHARE_MIN = 0.2;
 
+/** The name of the phase `forward` in metrics and logs. */
+export const FORWARD_LABEL = "mint";
+
 export interface ForwardModules extends RoundModules {
   readonly sequencers: Sequencers;
 }

@@ -8,6 +8,7 @@ import { SequencerQuorum } from "../../core/quorum/sequencer-quorum.ts";
 import { responseAt, type OnResponse } from "../../core/response.ts";
 import type { WriteEffects } from "../../core/version/update.ts";
 import {
+  FORWARD_LABEL,
   isTooLateToFailOver,
   mayRetryLocked,
   sequencerRequestOf,
@@ -38,6 +39,8 @@ type ForwardRound = Round<Forward, SequencerResponse, SequencerQuorum>;
 /** A remote proposer is watched, so that its operations can be forwarded again if it fails (`reforward.ts`). */
 const FORWARD: Phase<Forward, SequencerResponse> = {
   name: "forward",
+  label: FORWARD_LABEL,
+  delegates: true,
   send({ deadline, isLocal, node, span }, { modules, plan, request }, onResponse) {
     const isWatched = plan.mayReforward === true && !isLocal;
     const respond = isWatched ? reforwarding(plan, node, onResponse, modules) : onResponse;

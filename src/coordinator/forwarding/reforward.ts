@@ -14,13 +14,13 @@ import {
 import { rulesOutEarlierAttempt } from "../../core/version/strong/condition.ts";
 import type { Instant } from "../../ports/clock.ts";
 import {
+  FORWARD_LABEL,
   isTooLateToFailOver,
   mayRetryLocked,
   sequencerRequestOf,
   type ForwardModules,
   type ForwardPlan,
 } from "./forward-plan.ts";
-import { labelOf } from "../engine/phase.ts";
 import { proposingOrder } from "../engine/replica-order.ts";
 
 // When the proposer of a `strong` operation fails, the coordinator sends a copy of it to another replica. The original
@@ -155,7 +155,7 @@ class Reforward {
     const others = plan.preferenceList.filter((node) => node !== proposer);
     if (others.filter(isUsable).length < acceptorsNeeded(plan)) return;
     this.#copy = "pending";
-    telemetry.metrics.spareRequests.with(labelOf("forward")).add();
+    telemetry.metrics.spareRequests.with(FORWARD_LABEL).add();
     this.#sendCopy(proposingOrder(replicas, others));
   }
 

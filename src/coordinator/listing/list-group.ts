@@ -23,6 +23,8 @@ import { Round, type RoundEnd } from "../engine/round.ts";
 
 const LIST: Phase<ListRequest, ListResponse> = {
   name: "list",
+  // That of listings: see `GroupModules.hedging`.
+  setsHedgingDelay: true,
   send: ({ replica, deadline, span }, request, onResponse) =>
     replica.list(request, deadline, onResponse, span),
 };

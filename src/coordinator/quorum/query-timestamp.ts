@@ -12,6 +12,10 @@ export type QueryRound = Round<TimestampQuery, TimestampQueryResponse, QueryQuor
 
 const PLAIN_QUERY: Phase<TimestampQuery, TimestampQueryResponse> = {
   name: "timestamp",
+  label: "learn",
+  setsHedgingDelay: true,
+  splitsWhenOverdue: true,
+  precedesWrite: true,
   send: ({ replica, deadline, span }, query, onResponse) =>
     replica.queryTimestamp(query, deadline, onResponse, span),
   sendMany: ({ replica, deadline, span }, queries, onResponse) =>

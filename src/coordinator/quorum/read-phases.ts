@@ -14,6 +14,8 @@ export class LargeRecord extends Error {}
 /** In a response for several keys, a replica sends a digest in place of a large record. These phases keep it. */
 const SMALL_FETCH: ReadPhase = {
   name: "read",
+  setsHedgingDelay: true,
+  splitsWhenOverdue: true,
   keepsOrder: true,
   sendMany: ({ deadline, isDigest, replica, span }, keys, onResponse) =>
     readDistinct(keys, onResponse, (distinct, respond) =>

@@ -84,9 +84,12 @@ export interface Replicated {
 type KeyWrite = ReplicaWrite & Pick<Replicated, "timestamp" | "watchLocalWrite">;
 export type WriteRound = Round<KeyWrite, "applied", WriteQuorum>;
 
+/** What all write phases have in common. They differ in the requests that they send. */
+const WRITE = { name: "write", sendsAtOnce: true, storesVersion: true } as const;
+
 function clientWrites(durability: Durability, isMirrored?: true): Phase<KeyWrite, "applied"> {
   return {
-    name: "write",
+    ...WRITE,
     // Only the request for several keys can say that a record is mirrored.
     ...(isMirrored !== true && {
       send: ({ replica, deadline, span }, write, onResponse) =>
@@ -100,7 +103,7 @@ function clientWrites(durability: Durability, isMirrored?: true): Phase<KeyWrite
 /** The local write has no deadline, and each key's watcher gets its response even if the round has ended. */
 function sequencerWrites(durability: Durability): Phase<KeyWrite, "applied"> {
   return {
-    name: "write",
+    ...WRITE,
     send({ isLocal, replica, deadline, span }, write, onResponse) {
       if (!isLocal) return replica.write(write, deadline, onResponse, span);
       const local = new Promise<ReplicaResponse<"applied">>((resolve) => {

@@ -88,14 +88,18 @@ export interface ProposalOwner extends Pick<Caller<never>, "reject"> {
   onPreempted(): void;
 }
 
-const PREPARE: Phase<VoteRequest, Vote> = {
-  name: "promise",
+const VOTE_REQUESTS: Pick<Phase<VoteRequest, Vote>, "send" | "sendMany"> = {
   send: ({ replica, deadline, span }, request, onResponse) =>
     requestVote(replica, request, deadline, onResponse, span),
   sendMany: ({ replica, deadline, span }, requests, onResponse) =>
     replica.voteMany(requests, deadline, onResponse, span),
 };
-const ACCEPT: Phase<VoteRequest, Vote> = { ...PREPARE, name: "accept" };
+const PREPARE: Phase<VoteRequest, Vote> = {
+  name: "promise",
+  precedesWrite: true,
+  ...VOTE_REQUESTS,
+};
+const ACCEPT: Phase<VoteRequest, Vote> = { name: "accept", storesVersion: true, ...VOTE_REQUESTS };
 
 /**
  * One CASPaxos change of a register for a batch of client operations. Its owner calls {@link prepare} and

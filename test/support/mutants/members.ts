@@ -79,7 +79,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
         replace: '"prompt"',
       },
       {
-        file: "src/coordinator/engine/round",
+        file: "src/coordinator/engine/hedge-timer",
         find: "covered >= unanswered.length",
         replace: "true",
       },

@@ -48,7 +48,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/engine/fan-out",
     find: "replica: replicas.of(node),",
     replace:
-      "replica: replicas.of(reason === 'hedged' ? round.requests.find((it) => !hasResponded(it)).node : node),",
+      "replica: replicas.of(reason === 'hedged' ? round.requests.find((it) => it.tookMs === undefined && it.failure === undefined).node : node),",
   },
   "suspect-peers-shrink-quorum": {
     breaks:

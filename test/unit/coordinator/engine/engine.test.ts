@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { Deadline } from "../../../../src/coordinator/engine/deadline.ts";
 import { Engine } from "../../../../src/coordinator/engine/engine.ts";
-import type { Phase, PhaseName, Recipient } from "../../../../src/coordinator/engine/phase.ts";
+import type { Phase, Recipient } from "../../../../src/coordinator/engine/phase.ts";
 import { Round, type RoundEnd } from "../../../../src/coordinator/engine/round.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey, parseNodeId } from "../../../../src/core/ids.ts";
@@ -46,7 +46,7 @@ class Fixture {
   readonly #phase: Phase<number, "applied">;
   #items = 0;
 
-  constructor(name: PhaseName = "write") {
+  constructor(properties: Pick<Phase<never, never>, "sendsAtOnce"> = { sendsAtOnce: true }) {
     const base = this.#clock;
     const clock: Clock = {
       now: () => base.now(),
@@ -61,7 +61,8 @@ class Fixture {
     const modules = { buggify: NEVER, clock, replicas, telemetry: new RecordingTelemetry() };
     this.#engine = new Engine({ spareDelayMs: 50, spareDelayMinMs: 5 }, modules);
     this.#phase = {
-      name,
+      name: "stub",
+      ...properties,
       sendMany: ({ deadline, isLocal, span }, items, onResponse) => {
         if (!isLocal) this.messages.push({ deadline, items, span });
         const response = isLocal ? APPLIED : this.response;
@@ -115,7 +116,7 @@ test("a round whose deadline has passed ends without sending anything", async ()
 });
 
 test("an idle engine ends a round that is refused synchronously without waiting for any event", async () => {
-  const fixture = new Fixture("accept");
+  const fixture = new Fixture({ sendsAtOnce: false });
   fixture.response = { kind: "refused", reason: "overloaded" };
   expect(await fixture.run({})).toBe("unreachable");
   expect(fixture.timers).toBe(0);
