@@ -16,6 +16,7 @@ import type { ReadModules } from "./quorum/quorum-read.ts";
 import type { WriteBackPlan } from "./quorum/read-repair.ts";
 import type { Target } from "./target.ts";
 import { isFinal } from "../core/layout/finalisation.ts";
+import { limitsOf } from "../core/mirror/mirror.ts";
 import { FEATURES } from "../core/releases/features.ts";
 import type { StepModules } from "./intents/steps.ts";
 
@@ -124,6 +125,7 @@ export function writePlanOf(
     w,
     usesBucketW: request.w === undefined,
     deadline,
+    limits: limitsOf(target.mirror),
     mirror: target.mirror,
     action,
     condition,

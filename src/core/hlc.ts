@@ -9,6 +9,8 @@ export type HlcTimestamp = number & { readonly __brand: "HlcTimestamp" };
 export const TIMESTAMPS_PER_MS = 2048;
 /** Lower than every assigned timestamp. A replica without a record reports this. */
 export const NO_TIMESTAMP = 0 as HlcTimestamp;
+/** No timestamp is higher. */
+export const END_OF_TIME = Number.MAX_SAFE_INTEGER as HlcTimestamp;
 
 export function timestampOfMs(ms: number): HlcTimestamp {
   return (Math.floor(ms) * TIMESTAMPS_PER_MS) as HlcTimestamp;

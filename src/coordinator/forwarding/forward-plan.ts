@@ -1,4 +1,5 @@
 import { USUAL_W, type SequencerRequest } from "../../core/messages/sequencer.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { RequestArrival } from "../../ports/operations.ts";
 import type { Sequencers } from "../../ports/sequencer.ts";
@@ -30,6 +31,8 @@ export interface ForwardPlan
   /** A second proposer may run it too (`reforward.ts`). */
   readonly mayReforward?: boolean;
   readonly arrival?: RequestArrival | undefined;
+  /** Set if the bucket is replicated to or from another cluster. It may then be read-only, or just promoted. */
+  readonly mirror?: Mirror | undefined;
 }
 
 export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {

@@ -1,3 +1,4 @@
+import { NO_LIMITS } from "../../core/buckets/timestamp-limits.ts";
 import { assert } from "../../core/assert.ts";
 import { bucketNotFound } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
@@ -246,6 +247,8 @@ function planOf(
     context: undefined,
     condition: undefined,
     durability: "sync",
+    // The proposer takes the limits from its own configuration.
+    limits: NO_LIMITS,
     preferenceList: list,
     extra,
     r,

@@ -3,8 +3,8 @@
 //
 // Invariant: such a write is ordered below every client write of its key that began after the restore's start and is
 // above the write fence. So the timestamp query never raises its timestamp: the newest one there may belong to a client
-// write in flight, which a read does not see yet. Only these do, and client writes exceed them too: the write fence, a
-// mirror's floor, and a version from before the start.
+// write in flight, which a read does not see yet. Only these do, and client writes exceed them too: the write fence,
+// the bucket's `writeAbove`, and a version from before the start.
 
 import { withoutExtra } from "../../core/buckets/quorum-sizes.ts";
 import { KvError } from "../../core/errors.ts";
@@ -41,7 +41,7 @@ function restoreBase(start: number, { highestFence, timestamps }: RestoreModules
 }
 
 function restoredRecord(plan: WritePlan, base: number, now: AssignedTimestamp): LwwRecord {
-  const timestamp = (Math.max(base, plan.mirror?.timestampFloor ?? 0) + 1) as HlcTimestamp;
+  const timestamp = (Math.max(base, plan.limits.writeAbove) + 1) as HlcTimestamp;
   // The TTL still counts from now.
   const version = versionOf(plan, { ...now, actor: LOWEST_ACTOR });
   return encodeRecord(plan.key, { ...version, timestamp }, recentOf(timestamp, plan.identity));

@@ -1,16 +1,12 @@
 import { majority } from "../../core/buckets/bucket.ts";
 import { nOf } from "../../core/buckets/quorum-sizes.ts";
+import { prunableUpTo } from "../../core/buckets/timestamp-limits.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, WriteId } from "../../core/ids.ts";
 import { BATCH_ITEMS_MAX, GROUP_BYTES_MAX } from "../../core/limits/batch-limits.ts";
-import {
-  isReceiving,
-  prunableUpTo,
-  type InboundFence,
-  type Mirror,
-} from "../../core/mirror/mirror.ts";
+import { isReceiving, limitsOf, type InboundFence, type Mirror } from "../../core/mirror/mirror.ts";
 import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
 import { partitionOfRecordKey } from "../../core/record-key.ts";
 import { filterInbound, needsLocalRecord } from "../../core/mirror/inbound-record.ts";
@@ -22,7 +18,7 @@ import { type GuardModules, runGuarded } from "../admission/config-guard.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
 import { Deadline } from "../engine/deadline.ts";
 import { read } from "../quorum/quorum-read.ts";
-import { replicate } from "../quorum/replicate.ts";
+import { replicate, WRITE, type WritePhase } from "../quorum/replicate.ts";
 import type { RoundModules } from "../engine/engine.ts";
 import { propertiesOf } from "../target.ts";
 
@@ -49,6 +45,13 @@ const NO_REQUEST = {
   durability: "sync",
   action: "repair",
 } as const;
+
+/** Only the request for several keys can say that a record is mirrored, so a single key travels in it too. */
+const MIRRORED_WRITES: WritePhase = {
+  ...WRITE,
+  sendMany: ({ replica, deadline, span }, writes, onResponse) =>
+    replica.writeMany({ writes, durability: "sync", isMirrored: true }, deadline, onResponse, span),
+};
 
 interface RecordWriterModules extends RoundModules, GuardModules {
   /** The timestamp up to which version vectors may be pruned: `TombstoneGc.pruningWatermark`. */
@@ -171,8 +174,9 @@ export class RecordWriter {
     if (inbound.fence !== this.#currentFence(write).fence) return this.#merge(received, write);
     const deadline = new Deadline(this.#modules.clock, this.#timeoutMs);
     deadline.batch = group;
+    const phase = write.origin === "peer" ? MIRRORED_WRITES : undefined;
     const store = async ({ key, record }: KeyedRecord): Promise<void> => {
-      const replicated = { record, timestamp: record.timestamp, purpose: "client" } as const;
+      const replicated = { record, timestamp: record.timestamp, purpose: "client", phase } as const;
       await replicate(this.#plan(key, write, deadline), replicated, this.#modules);
     };
     await allFinished(group.map(store)).finally(() => deadline.cancel());
@@ -185,7 +189,8 @@ export class RecordWriter {
     { start, fence }: FenceAndStart,
   ): Promise<readonly KeyedRecord[]> {
     const { clock, clusterConfig, pruningWatermark } = this.#modules;
-    const pruneUpTo = prunableUpTo(clusterConfig().mirrors?.get(write.bucket), pruningWatermark());
+    const limits = limitsOf(clusterConfig().mirrors?.get(write.bucket));
+    const pruneUpTo = prunableUpTo(limits, pruningWatermark());
     const inbound = { start, fence, pruneUpTo };
     const deadline = new Deadline(clock, this.#timeoutMs);
     const group: KeyedRecord[] = [];
@@ -261,13 +266,10 @@ export class RecordWriter {
     }
   }
 
-  #plan(
-    key: KeyedRecord["key"],
-    { bucket, origin }: RecordWrite,
-    deadline: Deadline,
-  ): SequencerPlan {
+  #plan(key: KeyedRecord["key"], { bucket }: RecordWrite, deadline: Deadline): SequencerPlan {
     const config = this.#modules.clusterConfig();
     const properties = propertiesOf(config, bucket);
+    const mirror = config.mirrors?.get(bucket);
     const { list, extra, n, r, w } = config.layout.replicaSet(
       partitionOfRecordKey(key),
       properties,
@@ -282,8 +284,8 @@ export class RecordWriter {
       properties,
       keyId: latin1Text(key),
       configVersion: config.version,
-      mirror: config.mirrors?.get(bucket),
-      isMirrored: origin === "peer",
+      limits: limitsOf(mirror),
+      mirror,
       ...NO_REQUEST,
     };
   }

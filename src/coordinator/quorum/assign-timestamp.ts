@@ -1,4 +1,4 @@
-import { msOfTimestamp, timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
+import { END_OF_TIME, msOfTimestamp, timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import { mergeRecent, recentOf } from "../../core/version/recent-writes.ts";
 import { encodeRecord, type LwwRecord } from "../../core/version/lww/lww-record.ts";
@@ -14,7 +14,7 @@ import type { RoundModules } from "../engine/engine.ts";
 
 // Gives a write its HLC timestamp, and builds the version that carries it. A node's own timestamps stay below a limit
 // that it has stored on disk (its timestamp ceiling), so assigning one occasionally has to wait for the disk.
-// The write then takes a higher one if the key's newest version or a mirror requires it.
+// The write then takes a higher one if the key's newest version or the bucket's limits require it.
 
 export interface WriteModules extends RoundModules {
   readonly timestamps: Timestamps;
@@ -25,9 +25,6 @@ export interface AssignedTimestamp {
   /** The highest timestamp that a correct clock could have shown at that moment. */
   readonly latest: HlcTimestamp;
 }
-
-/** `timestamps.latest` caps its argument at this node's clock plus the allowed skew, so this yields that cap. */
-const END_OF_TIME = Number.MAX_SAFE_INTEGER as HlcTimestamp;
 
 /**
  * Assigns a write's timestamp. This may wait for the local disk, which can be slow or fail.
@@ -67,17 +64,13 @@ function assignDot(timestamps: Timestamps): Dot | Promise<Dot> {
   return timestamps.assignPromptly();
 }
 
-/**
- * Raises the timestamp above the floor of a bucket that is mirrored to another cluster. That cluster may have used the
- * timestamps up to the floor, or stopped accepting them.
- */
 function withLimits(
-  { mirror }: WritePlan,
+  { limits }: WritePlan,
   own: HlcTimestamp,
   timestamps: Timestamps,
 ): AssignedTimestamp {
-  const timestamp =
-    mirror === undefined ? own : timestampAfter({ own, newest: mirror.timestampFloor });
+  const timestamp = timestampAfter({ own, newest: limits.writeAbove });
+  // `latest` caps its argument at this node's clock plus the allowed skew, so this yields that cap.
   return { timestamp, latest: timestamps.latest(END_OF_TIME) };
 }
 

@@ -26,7 +26,7 @@ export interface ReadModules extends RoundModules {
   /**
    * The cluster GC watermark: replicas are removing tombstones and expired values up to this timestamp, each at its own
    * pace. So a read must not take such a difference for a missed write. It can be lower for `siblings` records, and
-   * for a key whose bucket is mirrored from another cluster, which may yet send older versions.
+   * is at most the `collectUpTo` of the key's bucket (`TimestampLimits`).
    */
   readonly clusterWatermark: (key?: RecordKey, mode?: Mode) => HlcTimestamp;
   /** For reads in a session: an upper bound on every cluster GC watermark that any replica has used. */

@@ -1,6 +1,7 @@
 import { withoutExtra, writesNeeded } from "../../core/buckets/quorum-sizes.ts";
 import { responseAt, type GroupResponse, type ReplicaResponse } from "../../core/response.ts";
 import type { Durability } from "../../core/buckets/bucket.ts";
+import type { TimestampLimits } from "../../core/buckets/timestamp-limits.ts";
 import { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import { WriteQuorum } from "../../core/quorum/write-quorum.ts";
@@ -9,7 +10,6 @@ import type { LeaseKind } from "../../core/version/strong/lease.ts";
 import type { Content, VersionIdentity } from "../../core/version/version.ts";
 import type { Update } from "../../core/version/update.ts";
 import type { WriteIdentity } from "../../core/version/write-identity.ts";
-import type { Mirror } from "../../core/mirror/mirror.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
 import type { RoundModules } from "../engine/engine.ts";
@@ -53,10 +53,7 @@ export interface WritePlan extends WriteBackPlan {
   readonly durability: Durability;
   /** The client did not set W, so a sequencer takes the bucket's from its own configuration. */
   readonly usesBucketW?: boolean;
-  /** Set if the bucket is replicated to or from another cluster (the other site). */
-  readonly mirror?: Mirror | undefined;
-  /** This write was received from the other site, not from a client. */
-  readonly isMirrored?: boolean;
+  readonly limits: TimestampLimits;
 }
 
 export interface Written {
@@ -79,29 +76,29 @@ export interface Replicated {
    * replicas fail immediately, the round may end before the rest are sent.
    */
   readonly watchLocalWrite?: ((response: Promise<ReplicaResponse<"applied">>) => void) | undefined;
+  /** Replaces the usual requests to the replicas. */
+  readonly phase?: WritePhase | undefined;
 }
 
 type KeyWrite = ReplicaWrite & Pick<Replicated, "timestamp" | "watchLocalWrite">;
+export type WritePhase = Phase<KeyWrite, "applied">;
 export type WriteRound = Round<KeyWrite, "applied", WriteQuorum>;
 
 /** What all write phases have in common. They differ in the requests that they send. */
-const WRITE = { name: "write", sendsAtOnce: true, storesVersion: true } as const;
+export const WRITE = { name: "write", sendsAtOnce: true, storesVersion: true } as const;
 
-function clientWrites(durability: Durability, isMirrored?: true): Phase<KeyWrite, "applied"> {
+function clientWrites(durability: Durability): WritePhase {
   return {
     ...WRITE,
-    // Only the request for several keys can say that a record is mirrored.
-    ...(isMirrored !== true && {
-      send: ({ replica, deadline, span }, write, onResponse) =>
-        replica.write(write, deadline, onResponse, span),
-    }),
+    send: ({ replica, deadline, span }, write, onResponse) =>
+      replica.write(write, deadline, onResponse, span),
     sendMany: ({ replica, deadline, span }, writes, onResponse) =>
-      replica.writeMany({ writes, durability, isMirrored }, deadline, onResponse, span),
+      replica.writeMany({ writes, durability }, deadline, onResponse, span),
   };
 }
 
 /** The local write has no deadline, and each key's watcher gets its response even if the round has ended. */
-function sequencerWrites(durability: Durability): Phase<KeyWrite, "applied"> {
+function sequencerWrites(durability: Durability): WritePhase {
   return {
     ...WRITE,
     send({ isLocal, replica, deadline, span }, write, onResponse) {
@@ -131,7 +128,6 @@ function both<T>(first: (value: T) => void, second: (value: T) => void): (value:
 }
 
 const CLIENT_WRITES = { sync: clientWrites("sync"), async: clientWrites("async") } as const;
-const MIRRORED_WRITES = clientWrites("sync", true);
 export const SEQUENCER_WRITES = {
   sync: sequencerWrites("sync"),
   async: sequencerWrites("async"),
@@ -140,14 +136,14 @@ export const SEQUENCER_WRITES = {
 /** The round that sends the record to all replicas, and waits for W acknowledgements at the plan's durability. */
 export function writeRound(
   plan: WritePlan,
-  { purpose, record, timestamp, watchLocalWrite }: Replicated,
+  { phase, purpose, record, timestamp, watchLocalWrite }: Replicated,
 ): WriteRound {
-  const { deadline, durability, isMirrored, key, preferenceList: replicas } = plan;
+  const { deadline, durability, key, preferenceList: replicas } = plan;
   const phases = watchLocalWrite === undefined ? CLIENT_WRITES : SEQUENCER_WRITES;
   // Replicas take a tombstone in a message with several keys for part of a bulk delete, and do not cache it.
   const isLoneDelete = record.mode === "lww" && record.isDeleted && deadline.batch === undefined;
   return new Round({
-    phase: isMirrored === true ? MIRRORED_WRITES : phases[durability],
+    phase: phase ?? phases[durability],
     item: { key, record, durability, purpose, timestamp, watchLocalWrite },
     // The request for several keys carries only client writes.
     sharedKey: purpose === "client" && !isLoneDelete ? key : undefined,

@@ -35,7 +35,7 @@ import type { WriteClass } from "../../core/limits/free-space.ts";
 import { reserveWriteOf } from "../../core/usage/reserve-writes.ts";
 import { TenantShares } from "../../core/limits/tenant-shares.ts";
 import { sequenceEach } from "./sequence-each.ts";
-import { isWritable, mirrorOfKey } from "../../core/mirror/mirror.ts";
+import { isWritable, limitsOf, mirrorOfKey } from "../../core/mirror/mirror.ts";
 import { mirroredRegister } from "../strong/mirrored-register.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
@@ -393,6 +393,7 @@ function planOf(
   // A TTL in a `strong` bucket is a lease, but only once the upgrade that introduced leases is finalised.
   const hasLeases =
     hasTtl && properties.mode === "strong" && isFinal({ finalisation }, FEATURES.leases.since);
+  const mirror = mirrorOfKey({ mirrors }, key);
   return {
     action,
     key,
@@ -424,7 +425,8 @@ function planOf(
     configVersion: version,
     sharesIntents:
       step !== undefined && isFinal({ finalisation }, FEATURES["shared-intents"].since),
-    mirror: mirrorOfKey({ mirrors }, key),
+    limits: limitsOf(mirror),
+    mirror,
   };
 }
 

@@ -1,7 +1,7 @@
 import { reasonText, type ReplicaResponse, type Refusal } from "../../core/response.ts";
 import { assert } from "../../core/assert.ts";
 import { NOTHING_SEEN, type CausalContext } from "../../core/causal/vector-clock.ts";
-import { bucketWatermark, prunableUpTo } from "../../core/mirror/mirror.ts";
+import { collectableUpTo, prunableUpTo } from "../../core/buckets/timestamp-limits.ts";
 import { timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
 import type { ActorId } from "../../core/ids.ts";
 import type { ReadResponse } from "../../core/messages/response.ts";
@@ -74,8 +74,7 @@ interface RecordChange {
  * - `pruneUpTo`: the version vector drops the entries that were superseded up to it.
  * - `marksUpTo`: the record drops its marks up to it.
  *
- * They differ in a bucket that is mirrored to another cluster. All three are capped while older records may still
- * arrive (`bucketWatermark`), and the last two also until that cluster has what they would drop (`prunableUpTo`).
+ * The bucket's own limits (`plan.limits`) can lower each of them.
  */
 export class SiblingsSequencer {
   readonly #modules: SiblingsSequencerModules;
@@ -143,7 +142,7 @@ export class SiblingsSequencer {
     const isBlind = plan.context === undefined && blindWrites === "overwrite";
     let context = plan.context ?? (isBlind ? query.seen : NOTHING_SEEN);
     // `witnesses` are replicas that already know this write's id. With any, this attempt supersedes nothing.
-    const stable = bucketWatermark(plan.mirror, modules.highestWatermark());
+    const stable = collectableUpTo(plan.limits, modules.highestWatermark());
     const isUnsettled =
       query.witnesses.length === 0 &&
       this.#settled.needsSettling(plan, contextAbove(stable, context), query);
@@ -173,7 +172,7 @@ export class SiblingsSequencer {
     // has just checked for skew: the clock may jump while the record is read.
     const clock = modules.timestamps.reading();
     // Take the watermark before reading the record. One taken later could cover a version that arrived after the read.
-    const pruneUpTo = prunableUpTo(plan.mirror, modules.pruningWatermark());
+    const pruneUpTo = prunableUpTo(plan.limits, modules.pruningWatermark());
     const before = await readLocalRecord(plan, modules);
     // A delete adds no sibling. The limit ignores those that may have expired by any correct clock (`latest`).
     if (plan.content !== undefined) {
@@ -187,7 +186,7 @@ export class SiblingsSequencer {
     const actor = this.#actorOf(plan, before, { context, clock, watermark: stable });
     const version = versionOf(plan, { timestamp, latest: assigned.latest, actor });
     const recent = recentOf(timestamp, plan.identity);
-    const marksUpTo = prunableUpTo(plan.mirror, modules.highestWatermark());
+    const marksUpTo = prunableUpTo(plan.limits, modules.highestWatermark());
     const write = { version, context, recent, clock, watermark: marksUpTo, pruneUpTo };
     const record = successor(plan.key, before, write);
     this.#checkSpace(plan, { before, record, clock });

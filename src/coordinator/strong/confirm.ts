@@ -1,3 +1,4 @@
+import { NO_LIMITS } from "../../core/buckets/timestamp-limits.ts";
 import { KvError } from "../../core/errors.ts";
 import type { SequencerAction } from "../../core/messages/sequencer.ts";
 import type { KvRecord } from "../../core/version/record.ts";
@@ -51,6 +52,8 @@ export async function confirmRegister(
     r: w,
     w,
     usesBucketW,
+    // The proposer takes the limits from its own configuration.
+    limits: NO_LIMITS,
     action,
     context: undefined,
     condition: undefined,

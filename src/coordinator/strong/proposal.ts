@@ -29,7 +29,8 @@ import type { Phase } from "../engine/phase.ts";
 import { Round } from "../engine/round.ts";
 import { expiryOf, nextTimestamp, withoutCollectable, type Prepared } from "./prepared.ts";
 import type { BatchModules, OperationBatch } from "./operation-batch.ts";
-import { bucketWatermark, isWritable } from "../../core/mirror/mirror.ts";
+import { collectableUpTo } from "../../core/buckets/timestamp-limits.ts";
+import { isWritable } from "../../core/mirror/mirror.ts";
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { hasRoomFor, isFull } from "../../core/version/recent-writes.ts";
 import type { EvictedWrites } from "../../ports/write-history.ts";
@@ -230,8 +231,8 @@ export class Proposal {
   /** A value that had expired by the GC watermark becomes its tombstone, unless a transaction has locked it. */
   #valueIn(found: StrongRecord | undefined): LwwRecord | undefined {
     if (found?.intents.some(locksKey) === true) return found.registerValue;
-    const { key, mirror } = this.#plan;
-    const watermark = bucketWatermark(mirror, this.#modules.highestWatermark());
+    const { key, limits } = this.#plan;
+    const watermark = collectableUpTo(limits, this.#modules.highestWatermark());
     return withoutCollectable(key, found?.registerValue, watermark);
   }
 

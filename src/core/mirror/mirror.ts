@@ -1,5 +1,6 @@
+import { NO_LIMITS, type TimestampLimits } from "../buckets/timestamp-limits.ts";
 import { KvError, type Outcome } from "../errors.ts";
-import type { HlcTimestamp } from "../hlc.ts";
+import { END_OF_TIME, type HlcTimestamp } from "../hlc.ts";
 import type { BucketName } from "../ids.ts";
 import { bucketOfRecordKey, type RecordKey } from "../record-key.ts";
 import { versionWithTtl, type KvRecord } from "../version/record.ts";
@@ -260,16 +261,19 @@ export function bucketWatermark(mirror: Mirror | undefined, watermark: HlcTimest
 }
 
 /**
- * Caps the watermark for pruning the version vectors of `siblings` keys. An actor's entry is the only proof that its
- * earlier versions were deleted, so like a tombstone it stays until the peer has it (`peerFence`).
+ * All that an `lww` or `siblings` write needs to know of the bucket's mirror:
+ *
+ * - It goes above the floor, because the peer may have used the timestamps up to there, or stopped accepting them.
+ * - Nothing is collected above the settled inbound fence, because the peer may still send older records.
+ * - A version vector is pruned only up to `peerFence`. An actor's entry is the only proof that its earlier versions
+ *   were deleted, so like a tombstone it stays until the peer has it.
  */
-export function prunableUpTo(
-  mirror: Mirror | undefined,
-  watermark: HlcTimestamp | undefined,
-): HlcTimestamp | undefined {
-  if (mirror === undefined || watermark === undefined) return watermark;
-  const capped = bucketWatermark(mirror, watermark);
-  return retainsTombstones(mirror) && mirror.peerFence < capped ? mirror.peerFence : capped;
+export function limitsOf(mirror: Mirror | undefined): TimestampLimits {
+  if (mirror === undefined) return NO_LIMITS;
+  const { peerFence, timestampFloor } = mirror;
+  const collectUpTo = bucketWatermark(mirror, END_OF_TIME);
+  const pruneUpTo = retainsTombstones(mirror) && peerFence < collectUpTo ? peerFence : collectUpTo;
+  return { writeAbove: timestampFloor, collectUpTo, pruneUpTo };
 }
 
 /** {@link bucketWatermark} for the key's bucket. */

@@ -110,7 +110,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     workload: "forgetting",
     checkers: ["false-siblings"],
     file: "src/coordinator/siblings/siblings-sequencer",
-    find: "prunableUpTo(plan.mirror, modules.pruningWatermark())",
+    find: "prunableUpTo(plan.limits, modules.pruningWatermark())",
     replace: "assigned.timestamp - 1",
   },
   "pruned-by-age-of-version": {

@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { Deadline } from "../../../../src/coordinator/engine/deadline.ts";
 import { Engine } from "../../../../src/coordinator/engine/engine.ts";
 import { replicate } from "../../../../src/coordinator/quorum/replicate.ts";
+import { NO_LIMITS } from "../../../../src/core/buckets/timestamp-limits.ts";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseActorId, parseNodeId, parseWriteId, type NodeId } from "../../../../src/core/ids.ts";
@@ -52,6 +53,7 @@ test("the replica that creates a version stores it locally first, so it has a co
       // The local replica is listed last, after two peers whose requests fail immediately.
       preferenceList: IDS.toReversed(),
       extra: 0,
+      limits: NO_LIMITS,
       r: 2,
       w: 3,
       deadline: new Deadline(clock, 1_000),

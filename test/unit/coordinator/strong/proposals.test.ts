@@ -8,6 +8,7 @@ import { promised } from "../../../../src/coordinator/engine/caller.ts";
 import { Engine } from "../../../../src/coordinator/engine/engine.ts";
 import { Proposer, type ProposerModules } from "../../../../src/coordinator/strong/proposer.ts";
 import { WriteBatch } from "../../../../src/coordinator/strong/write-batch.ts";
+import { NO_LIMITS } from "../../../../src/core/buckets/timestamp-limits.ts";
 import type { SequencerResponse } from "../../../../src/core/messages/sequencer.ts";
 import type { Failure, OnResponse } from "../../../../src/core/response.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -240,6 +241,7 @@ class ProposerFixture implements Replicas {
       durability: "sync",
       preferenceList: IDS,
       extra: 0,
+      limits: NO_LIMITS,
       keyId: "k",
       r: 2,
       w: 2,
