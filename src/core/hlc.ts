@@ -24,6 +24,15 @@ export function isTimestamp(value: number): value is HlcTimestamp {
   return Number.isSafeInteger(value) && value >= 0;
 }
 
+/** The later of two timestamps, either of which may be missing. */
+export function later(
+  a: HlcTimestamp | undefined,
+  b: HlcTimestamp | undefined,
+): HlcTimestamp | undefined {
+  if (a === undefined) return b;
+  return b !== undefined && b > a ? b : a;
+}
+
 /** One node's clock: strictly monotonic, whatever the wall clock does. */
 export class Hlc {
   #last: HlcTimestamp;

@@ -1,10 +1,6 @@
 import { hasOverlap, nOf, queryQuorumSize, sizesOf } from "../../core/buckets/quorum-sizes.ts";
-import {
-  filterContext,
-  NOTHING_SEEN,
-  uncoveredBy,
-  type CausalContext,
-} from "../../core/causal/vector-clock.ts";
+import { filterContext, uncoveredBy } from "../../core/causal/context.ts";
+import { NOTHING_SEEN, type CausalContext } from "../../core/causal/vector-clock.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, TIMESTAMPS_PER_MS, type HlcTimestamp } from "../../core/hlc.ts";
 import type { QueryQuorum } from "../../core/quorum/query-quorum.ts";

@@ -1,7 +1,8 @@
 import { DecodeError } from "../encoding/codec.ts";
 import { Seal, type SealOptions } from "../access/seal.ts";
 import type { RecordKey } from "../record-key.ts";
-import { decodeContext, encodeContext, type CausalContext } from "./vector-clock.ts";
+import { decodeContext, encodeContext } from "./context.ts";
+import type { CausalContext } from "./vector-clock.ts";
 
 /** In characters. A token has 27 per actor, and those of releases up to 0.7.0 list every actor that wrote the key. */
 const PARSED_LENGTH_MAX = 16 * 1024;

@@ -8,7 +8,8 @@ import {
   type GroupResponse,
 } from "../response.ts";
 import { copyBytes } from "../encoding/bytes.ts";
-import { decodeContext, encodeContext, type CausalContext } from "../causal/vector-clock.ts";
+import { decodeContext, encodeContext } from "../causal/context.ts";
+import type { CausalContext } from "../causal/vector-clock.ts";
 import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { RecordKey } from "../record-key.ts";

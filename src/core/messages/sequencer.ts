@@ -1,13 +1,8 @@
 import type { ReplicaResponse, Failure } from "../response.ts";
 import type { Durability } from "../buckets/bucket.ts";
 import { copyBytes, EMPTY_BYTES, utf8 } from "../encoding/bytes.ts";
-import {
-  CONTEXT_ENTRY_BYTES,
-  decodeContext,
-  encodeContext,
-  NOTHING_SEEN,
-  type CausalContext,
-} from "../causal/vector-clock.ts";
+import { CONTEXT_ENTRY_BYTES, decodeContext, encodeContext } from "../causal/context.ts";
+import { NOTHING_SEEN, type CausalContext } from "../causal/vector-clock.ts";
 import { CHECKSUM_BYTES, hasValidChecksum, writeChecksum } from "../encoding/checksum.ts";
 import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import type { KvError } from "../errors.ts";

@@ -1,6 +1,7 @@
 import type { ReplicaResponse } from "../response.ts";
 import { assert } from "../assert.ts";
-import { mergeVectorClocks, NOTHING_SEEN, type CausalContext } from "../causal/vector-clock.ts";
+import { mergeContexts } from "../causal/context.ts";
+import { NOTHING_SEEN, type CausalContext } from "../causal/vector-clock.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
 import type { TimestampQueryResponse } from "../messages/response.ts";
@@ -69,7 +70,7 @@ export class QueryQuorum {
     const { newest, known, seen, recent } = response.value;
     this.#responses.push(response.value);
     if (newest > this.#newest) this.#newest = newest;
-    if (seen !== undefined) this.#seen = mergeVectorClocks(this.#seen, seen);
+    if (seen !== undefined) this.#seen = mergeContexts(this.#seen, seen);
     // Only the coordinator's own replica sends this, so there is nothing to merge.
     if (recent !== undefined) this.#recent = recent;
     if (known !== undefined) this.#witnesses.push({ node, write: known });

@@ -3,8 +3,9 @@ import type { RecordKey } from "../record-key.ts";
 import { dotOf, type Dot } from "./dot.ts";
 import type { KvRecord } from "./record.ts";
 import type { Sibling } from "./siblings/sibling.ts";
-import type { ActorEntry, SiblingsRecord } from "./siblings/siblings-record.ts";
-import { withChanges, mergeEntries } from "./siblings/siblings.ts";
+import { mergeEntries, type ActorEntry } from "../causal/vector-clock.ts";
+import type { SiblingsRecord } from "./siblings/siblings-record.ts";
+import { withChanges } from "./siblings/siblings.ts";
 
 // Keeps an old copy of a `siblings` record from resurrecting a superseded value, during a resync or from a mirror.
 //

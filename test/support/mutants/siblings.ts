@@ -75,7 +75,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     first: 3,
     mode: "siblings",
     checkers: ["false-siblings"],
-    file: "src/core/version/siblings/siblings",
+    file: "src/core/causal/vector-clock",
     find: "context.forEach((discarded, actor) =>",
     replace:
       "const all = ([actor, timestamp]) => entries.every((it) => it.actor !== actor || newestOf(it) <= timestamp); new Map([...context].filter(all)).forEach((discarded, actor) =>",
@@ -119,7 +119,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     breaks:
       "the older of two dots of one write is superseded, with all earlier versions of its actor",
     checkers: ["lost-siblings"],
-    file: "src/core/version/siblings/siblings",
+    file: "src/core/causal/vector-clock",
     find: "return [...merged.values()];",
     replace:
       "const all = [...merged.values()]; const newest = new Map(); for (const { version: v } of all.flatMap((it) => it.siblings)) newest.set(v.writeId, Math.max(newest.get(v.writeId) ?? 0, v.timestamp)); return all.map((it) => { const older = it.siblings.filter((s) => newest.get(s.version.writeId) > s.timestamp); const discarded = Math.max(it.discarded, ...older.map((s) => s.timestamp)); return { ...it, discarded, siblings: it.siblings.filter((s) => s.timestamp > discarded) }; });",

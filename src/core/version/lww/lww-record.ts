@@ -1,4 +1,4 @@
-import { ACTOR_BYTES, readActor } from "../../causal/vector-clock.ts";
+import { ACTOR_BYTES, readActor } from "../../encoding/actor.ts";
 import { CHECKSUM_BYTES, writeChecksum } from "../../encoding/checksum.ts";
 import { ByteReader, ByteWriter, NewerFormatError, u64At } from "../../encoding/codec.ts";
 import type { HlcTimestamp } from "../../hlc.ts";

@@ -1,5 +1,10 @@
-import { NOTHING_SEEN, type CausalContext } from "../../causal/vector-clock.ts";
-import { newestOf, type ActorEntry, type SiblingsRecord } from "./siblings-record.ts";
+import {
+  NOTHING_SEEN,
+  newestOf,
+  type CausalContext,
+  type ActorEntry,
+} from "../../causal/vector-clock.ts";
+import type { SiblingsRecord } from "./siblings-record.ts";
 import { isSubActor } from "./sub-actors.ts";
 
 /** Limit on the actors without a version that a client's context lists. */

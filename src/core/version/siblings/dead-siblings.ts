@@ -1,5 +1,5 @@
 import type { Sibling } from "./sibling.ts";
-import type { ActorEntry } from "./siblings-record.ts";
+import type { ActorEntry } from "../../causal/vector-clock.ts";
 
 /**
  * Removes dead (deleted or expired) versions from the entries of a `siblings` record, as if a write had superseded them

@@ -4,7 +4,7 @@ import { hash64 } from "../../encoding/hash.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { WriteIdHash } from "../write-identity.ts";
 import type { Sibling } from "./sibling.ts";
-import { ACTOR_BYTES } from "../../causal/vector-clock.ts";
+import { ACTOR_BYTES } from "../../encoding/actor.ts";
 import type { ActorId } from "../../ids.ts";
 import type { Dot } from "../dot.ts";
 

@@ -1,4 +1,6 @@
-import { CONTEXT_ENTRY_BYTES, readActor, type CausalContext } from "../../causal/vector-clock.ts";
+import { CONTEXT_ENTRY_BYTES } from "../../causal/context.ts";
+import { newestOf, type ActorEntry, type CausalContext } from "../../causal/vector-clock.ts";
+import { readActor } from "../../encoding/actor.ts";
 import { latin1Text } from "../../encoding/bytes.ts";
 import { CHECKSUM_BYTES, checksumOf, writeChecksum } from "../../encoding/checksum.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../../encoding/codec.ts";
@@ -17,20 +19,6 @@ import {
   MODE_SIBLINGS_RETRIED,
 } from "../record-format.ts";
 import { decodeRetried, encodeRetried, NO_RETRIES, type RetriedWrites } from "./retried-writes.ts";
-
-/** A row of the dotted version vector: what a record knows of one actor. */
-export interface ActorEntry {
-  readonly actor: ActorId;
-  /** This actor's versions up to this timestamp are superseded, whether or not they were ever stored here. */
-  readonly discarded: HlcTimestamp;
-  /** The versions above `discarded`, in ascending timestamp order. */
-  readonly siblings: readonly Sibling[];
-  /**
-   * When the actor's last version was superseded, or later. If a write at 60 supersedes the version at 50, `discarded`
-   * is 50 and this is 60. Set only in entries without siblings, and only in a prunable record.
-   */
-  readonly supersededAt?: HlcTimestamp | undefined;
-}
 
 const TIMESTAMP_BYTES = 8;
 /** An entry's actor, `discarded` and count of siblings. */
@@ -123,11 +111,6 @@ function siblingsOf(entries: readonly ActorEntry[]): readonly Sibling[] {
   const all: Sibling[] = [];
   for (const { siblings } of entries) for (const sibling of siblings) all.push(sibling);
   return all;
-}
-
-/** The timestamp of this actor's newest version, stored or discarded. */
-export function newestOf({ discarded, siblings }: ActorEntry): HlcTimestamp {
-  return siblings.at(-1)?.timestamp ?? discarded;
 }
 
 export function isSiblingsMode(mode: number): boolean {

@@ -1,18 +1,20 @@
 import { assert } from "../../assert.ts";
-import { compareBytes } from "../../encoding/bytes.ts";
-import { filterContext, type CausalContext } from "../../causal/vector-clock.ts";
-import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
+import { filterContext } from "../../causal/context.ts";
+import {
+  afterContext,
+  coversEntries,
+  mergeEntries,
+  newestOf,
+  type CausalContext,
+  type ActorEntry,
+} from "../../causal/vector-clock.ts";
+import { later, NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
 import { withoutDead } from "./dead-siblings.ts";
 import { mergeRecent, type RecentWrites } from "../recent-writes.ts";
 import { Sibling } from "./sibling.ts";
-import {
-  encodeSiblings,
-  newestOf,
-  type ActorEntry,
-  type SiblingsRecord,
-} from "./siblings-record.ts";
+import { encodeSiblings, type SiblingsRecord } from "./siblings-record.ts";
 import type { Version } from "../version.ts";
 import {
   mergeRetried,
@@ -22,10 +24,10 @@ import {
 } from "./retried-writes.ts";
 
 // The two operations on the record of a `siblings` key: `supersede` applies a client's write, and `mergeSiblings`
-// merges the records of two replicas. Concurrent versions stay until a write that has seen them supersedes them.
+// merges the records of two replicas. `causal/vector-clock.ts` decides which versions survive, and has a worked
+// example. This file adds what a record needs besides: pruning, expiry and retries.
 //
-// A record has one entry per actor: that actor's versions, and the timestamp up to which its earlier ones are
-// `discarded`. Say that n1 writes A at 10. A client reads A, and writes B through n2 at 20. The record is then:
+// Say that n1 writes A at 10. A client reads A, and writes B through n2 at 20. The record's entries are then:
 //
 //     n1: discarded 10, no versions
 //     n2: B at 20
@@ -38,13 +40,7 @@ import {
 // reached only a failed replica, and create a second version. It then marks its own, in `retried`, as the one that
 // counts (see `retried-writes.ts`).
 
-/**
- * For each actor, the merge keeps the higher `discarded` timestamp and all versions of both sides above it. Taking only
- * the other side's versions that are newer than the newest local one would not be commutative, and would lose
- * acknowledged versions.
- *
- * With pruning, the order of merges can decide whether a redundant entry remains. It never decides which versions do.
- */
+/** With pruning, the order of merges can decide whether a redundant entry remains, but never which versions do. */
 export function mergeSiblings(
   key: RecordKey,
   stored: SiblingsRecord,
@@ -136,6 +132,7 @@ export function survivors(
 
 type SiblingsState = Pick<SiblingsRecord, "entries" | "prunedUpTo" | "recent" | "retried">;
 
+/** The record with some of its parts replaced. */
 export function withChanges(
   key: RecordKey,
   { entries, prunedUpTo, recent, retried }: SiblingsRecord,
@@ -167,45 +164,6 @@ function covers(superset: SiblingsRecord, part: SiblingsRecord): boolean {
     mergeRecent(superset.recent, part.recent) === superset.recent &&
     mergeRetried(superset.retried, part.retried) === superset.retried
   );
-}
-
-/** Walks both lists together, which `encodeSiblings` has ordered by actor. */
-function coversEntries(
-  { entries, prunedUpTo }: SiblingsRecord,
-  part: readonly ActorEntry[],
-): boolean {
-  let at = 0;
-  for (const entry of part) {
-    let existing = entries[at];
-    while (existing !== undefined && existing.actor < entry.actor) existing = entries[++at];
-    const isCovered =
-      existing?.actor === entry.actor
-        ? coversEntry(existing, entry)
-        : wouldBePruned(entry, prunedUpTo);
-    if (!isCovered) return false;
-  }
-  return true;
-}
-
-function coversEntry(superset: ActorEntry, part: ActorEntry): boolean {
-  if (superset.discarded < part.discarded) return false;
-  // A merge keeps the later `supersededAt`. A `superset` without one has none to raise: it still has versions, or its
-  // record is not prunable.
-  if ((superset.supersededAt ?? Infinity) < (part.supersededAt ?? NO_TIMESTAMP)) return false;
-  return part.siblings.every((sibling) => coversSibling(superset, sibling));
-}
-
-/** Whether the version is discarded or present. Under one timestamp, the greater bytes win (see `union`). */
-function coversSibling(
-  { discarded, siblings }: ActorEntry,
-  { timestamp, bytes }: Sibling,
-): boolean {
-  if (timestamp <= discarded) return true;
-  return siblings.some((own) => own.timestamp === timestamp && compareBytes(own.bytes, bytes) >= 0);
-}
-
-function wouldBePruned({ supersededAt }: ActorEntry, prunedUpTo = NO_TIMESTAMP): boolean {
-  return supersededAt !== undefined && supersededAt <= prunedUpTo;
 }
 
 /**
@@ -241,65 +199,4 @@ function withoutPruned(
     actors ??= new Set(entries.map((entry) => entry.actor));
     return actors.has(actor);
   });
-}
-
-function later(a: HlcTimestamp | undefined, b: HlcTimestamp | undefined): HlcTimestamp | undefined {
-  if (a === undefined) return b;
-  return b !== undefined && b > a ? b : a;
-}
-
-/** The entries after discarding every version that the context covers. */
-function afterContext(
-  entries: readonly ActorEntry[],
-  context: CausalContext,
-): readonly ActorEntry[] {
-  if (context.size === 0) return entries;
-  const seen: ActorEntry[] = [];
-  context.forEach((discarded, actor) => seen.push({ actor, discarded, siblings: [] }));
-  return mergeEntries(entries, seen);
-}
-
-export function mergeEntries(
-  ours: readonly ActorEntry[],
-  theirs: readonly ActorEntry[],
-): readonly ActorEntry[] {
-  const merged = new Map<ActorId, ActorEntry>();
-  for (const entry of ours) merged.set(entry.actor, entry);
-  for (const entry of theirs) {
-    const existing = merged.get(entry.actor);
-    merged.set(entry.actor, existing === undefined ? entry : mergeEntry(existing, entry));
-  }
-  return [...merged.values()];
-}
-
-function mergeEntry(a: ActorEntry, b: ActorEntry): ActorEntry {
-  const discarded = a.discarded > b.discarded ? a.discarded : b.discarded;
-  const siblings = union(a.siblings, b.siblings).filter(({ timestamp }) => timestamp > discarded);
-  const supersededAt = siblings.length > 0 ? undefined : mergeSupersededAt(a, b);
-  return { actor: a.actor, discarded, supersededAt, siblings };
-}
-
-/**
- * If a client's context raises `discarded`, the old `supersededAt` is too early, and the entry would be pruned too
- * soon. A context has none of its own, so it is cleared, and `encodeSiblings` sets it to the record's last write.
- */
-function mergeSupersededAt(a: ActorEntry, b: ActorEntry): HlcTimestamp | undefined {
-  if (a.discarded > b.discarded && a.supersededAt === undefined) return undefined;
-  if (b.discarded > a.discarded && b.supersededAt === undefined) return undefined;
-  return later(a.supersededAt, b.supersededAt);
-}
-
-/** The versions of one actor that are in either list. Both lists and the result are in ascending timestamp order. */
-function union(a: readonly Sibling[], b: readonly Sibling[]): readonly Sibling[] {
-  if (b.length === 0) return a;
-  const byTimestamp = new Map<HlcTimestamp, Sibling>();
-  for (const sibling of [...a, ...b]) {
-    const other = byTimestamp.get(sibling.timestamp);
-    // One replica may have replaced an expired version with a tombstone, whose flag makes its bytes greater: it wins.
-    // Any other difference under one dot means a bug elsewhere, but replicas must still converge.
-    if (other === undefined || compareBytes(sibling.bytes, other.bytes) > 0) {
-      byTimestamp.set(sibling.timestamp, sibling);
-    }
-  }
-  return [...byTimestamp.values()].toSorted((x, y) => x.timestamp - y.timestamp);
 }

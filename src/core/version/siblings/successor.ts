@@ -1,4 +1,5 @@
-import { filterContext, mergeVectorClocks, type CausalContext } from "../../causal/vector-clock.ts";
+import { filterContext, mergeContexts } from "../../causal/context.ts";
+import type { CausalContext, ActorEntry } from "../../causal/vector-clock.ts";
 import { KvError } from "../../errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { ActorId, WriteId } from "../../ids.ts";
@@ -7,7 +8,7 @@ import { clientContext } from "./client-context.ts";
 import { dotText, type Dot } from "../dot.ts";
 import type { Sibling } from "./sibling.ts";
 import { supersede, survivors, type SupersedingWrite } from "./siblings.ts";
-import type { ActorEntry, SiblingsRecord } from "./siblings-record.ts";
+import type { SiblingsRecord } from "./siblings-record.ts";
 import { isSubActor, SUB_ACTORS_MAX, subActorOf } from "./sub-actors.ts";
 
 // The rules by which the sequencer of a `siblings` key turns a client's write into the key's next record: its
@@ -185,7 +186,7 @@ export function contextAfterWrite(
   const isAlone = only?.timestamp === timestamp && others.length === 0;
   const knowsOlder = knowsSuperseded(write, before, actor);
   const seen = reportedPart(context, record);
-  return isAlone && knowsOlder ? mergeVectorClocks(seen, new Map([[actor, timestamp]])) : seen;
+  return isAlone && knowsOlder ? mergeContexts(seen, new Map([[actor, timestamp]])) : seen;
 }
 
 /**

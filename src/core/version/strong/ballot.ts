@@ -1,4 +1,4 @@
-import { ACTOR_BYTES } from "../../causal/vector-clock.ts";
+import { ACTOR_BYTES } from "../../encoding/actor.ts";
 import { ByteWriter, type ByteReader } from "../../encoding/codec.ts";
 import type { HlcTimestamp } from "../../hlc.ts";
 import type { ActorId } from "../../ids.ts";

@@ -1,6 +1,6 @@
 import { assert } from "../../../core/assert.ts";
 import { hex } from "../../../core/encoding/bytes.ts";
-import { ACTOR_BYTES } from "../../../core/causal/vector-clock.ts";
+import { ACTOR_BYTES } from "../../../core/encoding/actor.ts";
 import {
   Hlc,
   msOfTimestamp,

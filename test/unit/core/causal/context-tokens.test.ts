@@ -6,10 +6,9 @@ import { base64url, fromBase64url, utf8 } from "../../../../src/core/encoding/by
 import {
   decodeContext,
   encodeContext,
-  mergeVectorClocks,
-  NOTHING_SEEN,
-  type CausalContext,
-} from "../../../../src/core/causal/vector-clock.ts";
+  mergeContexts,
+} from "../../../../src/core/causal/context.ts";
+import { NOTHING_SEEN, type CausalContext } from "../../../../src/core/causal/vector-clock.ts";
 import { ContextTokens } from "../../../../src/core/causal/context-tokens.ts";
 import { SIBLINGS_MAX } from "../../../../src/core/buckets/bucket.ts";
 import { SUPERSEDED_ACTORS_MAX } from "../../../../src/core/version/siblings/client-context.ts";
@@ -40,7 +39,7 @@ describe("a causal context", () => {
   test("round-trips through its encoding, and a join keeps each actor's later timestamp", () => {
     forAll([context, context], (a, b) => {
       expect(sorted(decodeContext(encodeContext(a)))).toEqual(sorted(a));
-      const joined = mergeVectorClocks(a, b);
+      const joined = mergeContexts(a, b);
       for (const actor of [...a.keys(), ...b.keys()]) {
         expect(joined.get(actor)).toBe(Math.max(a.get(actor) ?? 0, b.get(actor) ?? 0));
       }
