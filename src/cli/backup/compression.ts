@@ -16,8 +16,8 @@ export function plainMember(text: string): Buffer {
 }
 
 /** As hex. */
-export function sha256Of(data: Uint8Array | string): string {
-  return createHash("sha256").update(data).digest("hex");
+export function sha256Of(bytes: Uint8Array): string {
+  return createHash("sha256").update(bytes).digest("hex");
 }
 
 export const compress = promisify(gzip) as (text: string | Uint8Array) => Promise<Buffer>;

@@ -3,7 +3,6 @@ import { isNodeId } from "../../core/ids.ts";
 import { VERSION } from "../../core/releases/build.ts";
 import type { DebugState } from "../../ports/debug.ts";
 import { causeOf } from "../status/examine.ts";
-import { jsonText } from "../provision/inventory.ts";
 import { queryBytes, queryJson, type Target } from "./query.ts";
 
 type Files = ReadonlyMap<string, Uint8Array | string>;
@@ -97,4 +96,8 @@ function uncollected(statuses: readonly ClusterStatus[]): readonly BundleEntry[]
       : "no endpoint responded as this node: include its client port in -e";
     return { node, endpoint: null, collected: "nothing", problems: [problem] };
   });
+}
+
+function jsonText(value: unknown): string {
+  return `${JSON.stringify(value, undefined, 2)}\n`;
 }

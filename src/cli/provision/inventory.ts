@@ -106,6 +106,6 @@ export function endpointOf(node: Address): string {
   return `https://${addressText(node)}`;
 }
 
-export function jsonText(value: unknown): string {
+export function jsonText(value: object): string {
   return `${JSON.stringify(value, undefined, 2)}\n`;
 }

@@ -3,7 +3,6 @@ import type { KvClient } from "../../client/client.ts";
 import type { CompactionStatus, KeptRecords, MemberCompaction } from "../../core/compaction.ts";
 import { durationText } from "../../health/usage-text.ts";
 import { sizeText } from "../../core/config/byte-size.ts";
-import { grouped } from "../../test-bench/checker/grouped.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { withConsequence } from "../interrupted-change.ts";
 import type { Output } from "../output/output.ts";
@@ -64,7 +63,7 @@ export function problemsOf({ members }: CompactionStatus): readonly string[] {
   const all = members.flatMap(({ compaction, node, problem }) =>
     (problem === null ? (compaction?.blockers ?? []) : [problem]).map((text) => ({ node, text })),
   );
-  return [...grouped(all, ({ text }) => text)].map(
+  return [...groupsOf(all, ({ text }) => text)].map(
     ([text, found]) => `${found.map(({ node }) => node).join(", ")}: ${text}`,
   );
 }
@@ -78,7 +77,7 @@ export async function printCompaction(
     members.map(cellsOf),
   );
   const kept = members.flatMap(({ compaction }) => compaction?.kept ?? []);
-  for (const parts of grouped(kept, ({ bucket, cause }) => `${cause} ${bucket}`).values())
+  for (const parts of groupsOf(kept, ({ bucket, cause }) => `${cause} ${bucket}`).values())
     await output.data(`${output.plain(keptText(parts))}\n`);
 }
 
@@ -113,4 +112,10 @@ function keptText(parts: readonly KeptRecords[]): string {
 
 function sum(parts: readonly KeptRecords[], field: "bytes" | "records"): number {
   return parts.reduce((total, part) => total + part[field], 0);
+}
+
+function groupsOf<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, readonly T[]> {
+  const groups = new Map<string, readonly T[]>();
+  for (const item of items) groups.set(keyOf(item), [...(groups.get(keyOf(item)) ?? []), item]);
+  return groups;
 }

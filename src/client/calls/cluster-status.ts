@@ -3,7 +3,6 @@ import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { jsonObject } from "../responses/response.ts";
 import type { Bucket } from "./bucket-calls.ts";
 import type { QuorumRepairStatus, QuorumTransition } from "../../core/buckets/quorum-transition.ts";
-import type { CopyEstimate } from "../../core/resync/copy-progress.ts";
 
 /** One node's view of its cluster, from `GET /v1/cluster`. */
 export interface ClusterStatus {
@@ -137,7 +136,14 @@ interface ResyncStatus {
 }
 
 /** The progress of a resync or an inbound transfer, since it began or the node started. */
-export interface CopyStatus extends CopyEstimate {
+export interface CopyStatus {
+  readonly bytesDone: number;
+  /** An estimate; null until a few partitions are complete. */
+  readonly bytesTotal: number | null;
+  /** The average of the last 10 seconds. */
+  readonly bytesPerSecond: number;
+  /** An estimate; null if unknown. */
+  readonly leftMs: number | null;
   readonly limitBytesPerSecond: number;
   /** The copy is slowed down because clients are active. */
   readonly yielding: boolean;
@@ -179,7 +185,7 @@ export interface UpgradeStatus {
   readonly finalAt: string | null;
 }
 
-export interface MemberStatus {
+interface MemberStatus {
   readonly id: string;
   readonly zone: string | null;
   /** The member's share of the keys, relative to the other members. Older nodes omit it. */

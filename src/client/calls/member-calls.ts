@@ -1,11 +1,16 @@
 import { utf8 } from "../../core/encoding/bytes.ts";
 import { parseNodeId } from "../../core/ids.ts";
 import { checkWord, shown } from "../arguments.ts";
-import type { MemberStatus, UpgradeStatus } from "./cluster-status.ts";
+import type { UpgradeStatus } from "./cluster-status.ts";
 import { interpretObject, type ConfigCall } from "./config-call.ts";
 
 /** A member of the cluster. */
-export interface Member extends Pick<MemberStatus, "id" | "zone" | "weight" | "peerAddress"> {
+export interface Member {
+  readonly id: string;
+  readonly zone: string | null;
+  /** The member's share of the keys, relative to the other members. Older nodes omit it. */
+  readonly weight?: number;
+  readonly peerAddress: string;
   /** `member`, `joining` or `leaving`. */
   readonly state: string;
 }

@@ -4,7 +4,9 @@ import type { Durability } from "../../core/buckets/bucket.ts";
 import type { TimestampLimits } from "../../core/buckets/timestamp-limits.ts";
 import { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
+import type { NodeId } from "../../core/ids.ts";
 import { WriteQuorum } from "../../core/quorum/write-quorum.ts";
+import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { LeaseKind } from "../../core/version/strong/lease.ts";
 import type { Content, VersionIdentity } from "../../core/version/version.ts";
@@ -12,10 +14,10 @@ import type { Update } from "../../core/version/update.ts";
 import type { WriteIdentity } from "../../core/version/write-identity.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
+import type { Deadline } from "../engine/deadline.ts";
 import type { RoundModules } from "../engine/engine.ts";
 import type { Phase } from "../engine/phase.ts";
 import { Round } from "../engine/round.ts";
-import type { WriteBackPlan } from "./read-repair.ts";
 
 // The write phase of `lww` and `siblings` writes, and the plan and the errors that the writes of all modes share.
 
@@ -23,7 +25,8 @@ import type { WriteBackPlan } from "./read-repair.ts";
 const NO_DEADLINE = Number.POSITIVE_INFINITY;
 
 /** One attempt of a write, with the bucket's settings and the key's replicas filled in. */
-export interface WritePlan extends WriteBackPlan {
+export interface WritePlan {
+  readonly key: RecordKey;
   /** undefined: a delete or an update. */
   readonly content: Content | undefined;
   /** Derives the new value from the current one, as an increment does. */
@@ -51,8 +54,15 @@ export interface WritePlan extends WriteBackPlan {
   /** An earlier attempt may have been applied, so look for it. Unlike `attempt`, it is accurate on a sequencer. */
   readonly isRetry?: boolean | undefined;
   readonly durability: Durability;
+  readonly preferenceList: readonly NodeId[];
+  /** How many more than N replicas the list has while the partition moves. Each quorum grows by that many. */
+  readonly extra: number;
+  /** The bucket's R, which decides how many replicas the timestamp query needs. */
+  readonly r: number;
+  readonly w: number;
   /** The client did not set W, so a sequencer takes the bucket's from its own configuration. */
   readonly usesBucketW?: boolean;
+  readonly deadline: Deadline;
   readonly limits: TimestampLimits;
 }
 

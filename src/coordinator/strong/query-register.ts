@@ -1,13 +1,18 @@
 import { acceptorsNeeded } from "../../core/buckets/quorum-sizes.ts";
+import type { NodeId } from "../../core/ids.ts";
 import { RegisterQuorum } from "../../core/quorum/register-quorum.ts";
 import type { RecordKey } from "../../core/record-key.ts";
+import type { Deadline } from "../engine/deadline.ts";
 import { Round } from "../engine/round.ts";
 import { readPhase, type Found } from "../quorum/read-phases.ts";
-import type { WriteBackPlan } from "../quorum/read-repair.ts";
 
-export interface RegisterPlan extends Omit<WriteBackPlan, "r"> {
+export interface RegisterPlan {
+  readonly key: RecordKey;
+  readonly preferenceList: readonly NodeId[];
+  readonly extra: number;
   /** Replicas that must agree, at least a majority. */
   readonly w: number;
+  readonly deadline: Deadline;
 }
 
 /**

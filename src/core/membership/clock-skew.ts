@@ -1,7 +1,6 @@
 import { majority } from "../buckets/bucket.ts";
 import type { NodeId } from "../ids.ts";
-import { certainlyExceeds } from "../mirror/clock-offset.ts";
-import type { ClockOffset } from "./peer-clock.ts";
+import { certainlyExceeds, type ClockOffset } from "./peer-clock.ts";
 
 /**
  * Checks this node's clock against the other members': it is unsafe if it differs from a majority of all members.

@@ -4,6 +4,11 @@ export interface ClockOffset {
   readonly errorMs: number;
 }
 
+/** Whether the true offset is above the limit, however the round trip was divided between request and response. */
+export function certainlyExceeds({ offsetMs, errorMs }: ClockOffset, limitMs: number): boolean {
+  return Math.abs(offsetMs) - errorMs > limitMs;
+}
+
 /** One request and its response, timed on the requesting node's monotonic clock. */
 export interface ClockSample {
   readonly sentAt: number;

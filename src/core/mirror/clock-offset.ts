@@ -1,4 +1,4 @@
-import type { ClockOffset } from "../membership/peer-clock.ts";
+import { certainlyExceeds } from "../membership/peer-clock.ts";
 import type { MirrorStatus } from "./status.ts";
 
 // The offset between the wall clocks of a mirror's two sites, which every request to the peer measures. It matters
@@ -9,11 +9,6 @@ import type { MirrorStatus } from "./status.ts";
 export const SITE_OFFSET_MS_MAX = 500;
 /** Release 0.7.0 reports no error with its measurement. This is half the timeout of the request. */
 const UNKNOWN_ERROR_MS = 1_500;
-
-/** Whether the true offset is above the limit, however the round trip was divided between request and response. */
-export function certainlyExceeds({ offsetMs, errorMs }: ClockOffset, limitMs: number): boolean {
-  return Math.abs(offsetMs) - errorMs > limitMs;
-}
 
 /** The offset at the last contact, if it is certainly too large. */
 export function excessiveOffsetMs(status: MirrorStatus): number | undefined {

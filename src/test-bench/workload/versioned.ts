@@ -1,10 +1,12 @@
 import type { SeenSibling } from "../checker/history.ts";
 import type { BlindWrites, Mode } from "../../core/buckets/bucket.ts";
-import type { CollectionSizes } from "../checker/collection-operation.ts";
 
 /** The settings of a Quorate bucket, which decide the guarantees that a history is held to. */
-export interface BucketSettings extends CollectionSizes {
+export interface BucketSettings {
   readonly mode: Mode;
+  readonly n: number;
+  readonly r: number;
+  readonly w: number;
   /** Only for a bucket that keeps siblings. */
   readonly siblings?: { readonly blindWrites: BlindWrites; readonly siblingsMax: number };
 }

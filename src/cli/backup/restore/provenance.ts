@@ -1,7 +1,6 @@
-import { randomBytes } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
 import type { KeyValue, ReadResult } from "../../../client/client.ts";
 import type { ClusterName } from "../manifest.ts";
-import { sha256Of } from "../compression.ts";
 
 /** Where the values of a key came from, as seen from the backup that is being restored. */
 export type Origin =
@@ -36,8 +35,8 @@ export class Provenance {
 
   /** @param source the cluster and the bucket of which the backup was taken */
   constructor({ clusterId, identity, bucket }: ClusterName & { readonly bucket: string }) {
-    this.#prefix = `restore:${sha256Of(`${clusterId}/${bucket}`).slice(0, 10)}:`;
-    this.#identity = identity === undefined ? undefined : sha256Of(identity).slice(0, 8);
+    this.#prefix = `restore:${sha256Hex(`${clusterId}/${bucket}`).slice(0, 10)}:`;
+    this.#identity = identity === undefined ? undefined : sha256Hex(identity).slice(0, 8);
   }
 
   /** Unique among the writes of a key, and no longer than a UUID. */
@@ -65,4 +64,8 @@ export class Provenance {
     if (random === undefined || this.#identity === undefined) return "unidentified";
     return identity === this.#identity ? "own" : "other-cluster";
   }
+}
+
+function sha256Hex(text: string): string {
+  return createHash("sha256").update(text).digest("hex");
 }

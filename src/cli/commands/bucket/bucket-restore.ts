@@ -20,7 +20,7 @@ interface RestoreFlags extends GlobalFlags {
   readonly ttl: boolean;
 }
 
-export interface NamedBucket {
+interface NamedBucket {
   readonly name: string;
   readonly properties: BucketSettings;
 }

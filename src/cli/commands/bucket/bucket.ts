@@ -27,7 +27,7 @@ import {
   type PlanContext,
   type ChangeFlags,
 } from "../../plan/make.ts";
-import { addBucketRestore, type NamedBucket } from "./bucket-restore.ts";
+import { addBucketRestore } from "./bucket-restore.ts";
 import { usageCaveats, usageCells } from "../../../health/usage-text.ts";
 import { quotaColumn, USAGE_HEAD, usageIfAvailable } from "../../status/usage.ts";
 import { quorumChangeNotes } from "../../../health/plans/quorum-changes.ts";
@@ -298,8 +298,13 @@ function defaultOf(name: Name): string {
   return PROPERTIES[name].size ? byteSizeText(Number(value)) : String(value);
 }
 
+interface Resized {
+  readonly name: string;
+  readonly properties: BucketSettings;
+}
+
 /** Shows what another N of a bucket would move, and changes nothing. @returns the exit code */
-function dryResize({ name, properties }: NamedBucket, context: PlanContext): Promise<number> {
+function dryResize({ name, properties }: Resized, context: PlanContext): Promise<number> {
   return makePlan({ sizes: sizesOf(name, properties) }, context);
 }
 
@@ -307,7 +312,7 @@ function dryResize({ name, properties }: NamedBucket, context: PlanContext): Pro
 async function previewResize(
   client: KvClient,
   output: Output,
-  { name, properties, ...options }: NamedBucket & RequestOptions,
+  { name, properties, ...options }: Resized & RequestOptions,
 ): Promise<void> {
   if (properties.n === undefined || output.forPrograms) return;
   try {

@@ -15,9 +15,9 @@ import {
 } from "../../../core/membership/peer-rejection.ts";
 import { NOT_IN_FLIGHT } from "../../../core/limits/in-flight.ts";
 import type { Instant } from "../../../ports/clock.ts";
-import type { RequestHandler } from "../../../ports/transport.ts";
+import type { RequestHandler, TransportEvents } from "../../../ports/transport.ts";
 import type { BaseModules } from "../../../ports/base-modules.ts";
-import { certificateRejection } from "../certificates.ts";
+import { certificateRejection, type Certificates } from "../certificates.ts";
 import { closeServer, listen } from "../listen.ts";
 import { awaitSocketReads, CLOSE_WAIT_MS, PauseDetector } from "../pause-detector.ts";
 import { FrameConnection } from "./frame-connection.ts";
@@ -41,7 +41,6 @@ import { untilNoneMissing, type LinkCuts } from "./link-cuts.ts";
 import { nodeInfoHeaders, nodeInfoIn } from "./node-info-headers.ts";
 import { addressHeaders, addressIn } from "./member-addresses.ts";
 import type { ReachablePeer } from "./peer-link.ts";
-import type { DialModules } from "./dial.ts";
 
 const CONNECTIONS_MAX = 1_024;
 const HEADER_BYTES_MAX = 8 * 1024;
@@ -75,8 +74,14 @@ export interface PeerListenerOptions {
   readonly peerQueueBytesMax: number;
 }
 
-interface PeerListenerModules extends BaseModules, DialModules {
+interface PeerListenerModules extends BaseModules {
+  /** Undefined: peers talk without TLS. */
+  readonly certificates?: Certificates | undefined;
   readonly handler: RequestHandler;
+  /** The node info: what this node says about itself in a handshake, such as its role and features. */
+  readonly nodeInfo?: TransportEvents["nodeInfo"];
+  /** Why a peer with this node info must not connect; undefined if it may. */
+  readonly refusalOfPeer?: TransportEvents["refusalOfPeer"];
   readonly cuts?: LinkCuts | undefined;
   /** Called when a non-member shows that this node's member list may be outdated; see `#hasLaterEpoch`. */
   readonly onLaterEpoch?: (() => void) | undefined;

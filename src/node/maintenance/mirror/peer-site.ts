@@ -6,7 +6,7 @@ import { KvError } from "../../../core/errors.ts";
 import { timestampOfMs, type HlcTimestamp } from "../../../core/hlc.ts";
 import type { BucketName, Key } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
-import { certainlyExceeds, SITE_OFFSET_MS_MAX } from "../../../core/mirror/clock-offset.ts";
+import { SITE_OFFSET_MS_MAX } from "../../../core/mirror/clock-offset.ts";
 import {
   haveSameValues,
   liveVersions,
@@ -25,7 +25,7 @@ import type { PeerBucket, SiteRequest, SiteResponse } from "../../../core/mirror
 import { isInBucket, isPlacedBy } from "../../../core/record-key.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { MirrorLink, MirrorPeer } from "../../../ports/mirrors.ts";
-import type { ClockOffset } from "../../../core/membership/peer-clock.ts";
+import { certainlyExceeds, type ClockOffset } from "../../../core/membership/peer-clock.ts";
 
 const STATE_TIMEOUT_MS = 3_000;
 const PAGE_TIMEOUT_MS = 10_000;

@@ -6,7 +6,8 @@ import { timestampOfMs, type HlcTimestamp } from "../../../core/hlc.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import { isFinal, notFinal } from "../../../core/layout/finalisation.ts";
 import type { Checkpoint } from "../../../core/mirror/checkpoint.ts";
-import { certainlyExceeds, promotionRiskText } from "../../../core/mirror/clock-offset.ts";
+import { certainlyExceeds } from "../../../core/membership/peer-clock.ts";
+import { promotionRiskText } from "../../../core/mirror/clock-offset.ts";
 import {
   isWritable,
   promotedWith,

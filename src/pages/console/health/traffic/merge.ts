@@ -2,7 +2,11 @@ import type { Slot } from "../../../../health/traffic/figures.ts";
 import { added, onBounds, type Counts } from "../../../../health/traffic/histogram.ts";
 import type { Traffic } from "../../../../ports/debug.ts";
 
-export interface Merged extends Place {
+export interface Merged {
+  readonly intervalMs: number;
+  readonly boundsMs: readonly number[];
+  /** When the last slot ends. */
+  readonly endsAtMs: number;
   /** The requested number of slots, oldest first; undefined where no node has data. */
   readonly slots: readonly (Slot | undefined)[];
 }
@@ -37,7 +41,6 @@ export function merge(traffics: readonly Traffic[], length: number): Merged | un
 
 interface Place {
   readonly boundsMs: readonly number[];
-  /** When the last slot ends. */
   readonly endsAtMs: number;
   readonly intervalMs: number;
 }

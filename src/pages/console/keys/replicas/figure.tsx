@@ -9,7 +9,7 @@ import { MANY, readLines } from "./brackets.ts";
 import { Chips, colourOf } from "./chips.tsx";
 import { ReadLane } from "./read-lane.tsx";
 
-export interface FigureProps {
+interface FigureProps {
   readonly explained: KeyExplanation;
   readonly labels: VersionLabels;
 }

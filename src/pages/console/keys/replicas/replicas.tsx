@@ -11,7 +11,7 @@ import { Prose } from "../../../parts/prose.tsx";
 import type { ByteText } from "../names/byte-text.ts";
 import { useResponse } from "../use-response.ts";
 import { useVisible } from "../use-visible.ts";
-import { Figure, type FigureProps } from "./figure.tsx";
+import { Figure } from "./figure.tsx";
 import { explainKey, repairKey } from "./repair-key.ts";
 import { useNow } from "../use-now.ts";
 import { whenText } from "../value/format.ts";
@@ -109,8 +109,13 @@ function agreementText({ replicas }: KeyExplanation): string {
     : `All ${replicas.length} replicas agree.`;
 }
 
+interface VersionsProps {
+  readonly explained: KeyExplanation;
+  readonly labels: VersionLabels;
+}
+
 /** The legend of the version letters, newest first. */
-function Versions({ explained: { newest, node, partition }, labels }: FigureProps) {
+function Versions({ explained: { newest, node, partition }, labels }: VersionsProps) {
   const now = useNow();
   return (
     <>

@@ -1,6 +1,5 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
-import type { Content as ContentProps } from "../../../../../core/version/version.ts";
 import { Choice } from "../choice.tsx";
 import { sizeText } from "../../../../../core/config/byte-size.ts";
 import { decompressed } from "./decompress.ts";
@@ -14,6 +13,12 @@ const TEXT_LENGTH = 32 * 1024;
 const HEX_BYTES = 4 * 1024;
 
 type Form = "Formatted" | "Text" | "Image" | "Bytes";
+
+interface ContentProps {
+  readonly value: Uint8Array;
+  readonly contentType: string | undefined;
+  readonly contentEncoding: string | undefined;
+}
 
 /** Displays a value as JSON, text, an image or a hex dump. The content is never executed. */
 export function Content({ value, contentType, contentEncoding }: ContentProps) {
