@@ -80,6 +80,7 @@ export function isKeyOperation(name: unknown): name is KeyOperation {
   return typeof name === "string" && Object.hasOwn(KEY_OPERATIONS, name);
 }
 
+/** A write with neither content nor an update is a delete. */
 export function labelOfWrite(
   content: Content | undefined,
   update: Update | undefined,

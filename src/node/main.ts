@@ -324,6 +324,7 @@ export async function runWorker(terminated: AbortSignal): Promise<void> {
   await channel.send({ kind: "response", totals: telemetry.totals() });
 }
 
+/** Updates the gauges before a metrics scrape. */
 function showState(node: ServedNode, telemetry: SystemTelemetry): void {
   node.updateGauges();
   const { buckets } = node.clusterConfig;

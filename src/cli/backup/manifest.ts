@@ -146,6 +146,7 @@ export function manifestOf(json: unknown): Manifest | undefined {
   return hasTexts && hasLists ? (json as Manifest) : undefined;
 }
 
+/** The index of the last backup that has a full copy of the bucket. */
 export function fullBackupAt(
   manifests: readonly Pick<Manifest, "buckets">[],
   bucket: string,

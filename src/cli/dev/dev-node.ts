@@ -5,6 +5,7 @@ import type { OptionName } from "../../core/config/config.ts";
 import type { DevDirectory, DevIdentity } from "./dev-directory.ts";
 import { commandOf } from "./process-command.ts";
 
+/** The distance from a node's client port to its peer port. */
 export const PEER_PORT_OFFSET = 100;
 /** Fewer than the distance between the two port ranges, and about as many as one machine can run. */
 export const NODES_MAX = 50;

@@ -27,6 +27,7 @@ export class ExportTally {
   /** Held locks are left out: an import would bring them back without their holders. */
   leases = 0;
   failed = 0;
+  /** Exit codes of the failures. */
   readonly exitCodes = new Set<number>();
   /** Why the keys after the last failure were not read: they would have failed as well. */
   stopped: unknown;

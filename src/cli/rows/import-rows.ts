@@ -29,6 +29,7 @@ export class ImportTally {
   refused = 0;
   /** Rows in flight at the signal. Their outcome is unknown: they may be stored, now or later. */
   inDoubt = 0;
+  /** Exit codes of the refusals. */
   readonly exitCodes = new Set<number>();
   /** Why rows were left untried: the signal's reason, or that they would have failed, or could not be read. */
   stopped: unknown;

@@ -126,6 +126,7 @@ export class Quotas {
     return wouldGrow ? this.#rejection("full", request) : error;
   }
 
+  /** Calls `run` with the items that no quota rejects. */
   async batch(
     request: BatchRequest,
     run: (request: BatchRequest) => Promise<readonly BatchResult[]>,

@@ -254,6 +254,7 @@ function withOutcome(item: BatchItem, error: KvError): KvError {
   return item.kind === "write" && item.attempt > 1 ? inDoubt(error) : error;
 }
 
+/** Total bytes of the values in a read result. */
 export function sizeOf({ version, siblings }: ReadResult): number {
   if (siblings.length === 0) return version?.content?.value.length ?? 0;
   return siblings.reduce((sum, one) => sum + (one.content?.value.length ?? 0), 0);

@@ -18,6 +18,7 @@ interface PhaseSource {
 
 /** The keys of a batch share a deadline, and each may need rounds of its own. */
 const PHASES_MAX = 64;
+/** Timer resolution. */
 export const TIMER_GRAIN_MS = 1;
 
 /**
@@ -45,6 +46,7 @@ export class Deadline {
   readonly #clock: Clock;
   #at: Instant;
   #phases: PhaseSource[] | undefined;
+  /** The fan-out of the last of `#phases`. */
   #lastFanOut: object | undefined;
   #timer: Timer | undefined;
   #isCancelled = false;

@@ -133,6 +133,7 @@ export class Proposal {
   readonly #modules: ProposalModules;
   readonly #batch: OperationBatch;
   readonly #owner: ProposalOwner;
+  /** The highest ballot that has preempted this proposal so far. */
   #preemptedBy: Ballot;
   /**
    * The timestamp of the current ballot, reused for the version. A proposer that waited for its disk to assign another

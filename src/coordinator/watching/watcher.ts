@@ -15,6 +15,7 @@ const READ_EVERY_MS = 1_000;
  * bucket, a majority has to accept the change first.
  */
 const READ_AGAIN_MS = 10;
+/** Time reserved for the last read. */
 const LAST_READ_MS = 250;
 
 /** Limit on concurrent watches on this node. Each causes a read of its key once a second. */

@@ -14,6 +14,7 @@ export type Secret = string | undefined;
 export class ClusterSecret {
   /** The current secret, followed by the previous one if it is still accepted. */
   readonly accepted: readonly [Secret, ...Secret[]];
+  /** Members known to have only the previous secret. */
   readonly #membersOnPrevious = new Set<NodeId>();
 
   constructor(current: Secret, ...previous: readonly Secret[]) {

@@ -7,6 +7,7 @@ import { crc32 } from "./hash.ts";
  */
 export const CHECKSUM_BYTES = 4;
 
+/** Appends the checksum of the key and the bytes written from `start` on. */
 export function writeChecksum(writer: ByteWriter, key: Uint8Array, start = 0): void {
   writer.u32(writer.crc32(crc32(key), start));
 }

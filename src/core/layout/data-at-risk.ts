@@ -14,6 +14,7 @@ import { quorumsInUse } from "../buckets/quorum-transition.ts";
 export interface DataRisk {
   readonly bucket: BucketName;
   readonly w: number;
+  /** The number of affected partitions. */
   readonly partitions: number;
 }
 

@@ -29,6 +29,7 @@ export class RecentTimes {
     return this.#times.reduce((sum, ms) => sum + ms, 0) / this.count;
   }
 
+  /** Standard deviation. */
   deviation(): number {
     const mean = this.mean();
     const squares = this.#times.reduce((sum, ms) => sum + (ms - mean) ** 2, 0);

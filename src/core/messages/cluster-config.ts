@@ -27,6 +27,7 @@ export type ConfigRequest =
   /** Applies this change. The receiver is the member that orders configuration changes. */
   | { readonly ask: "change"; readonly change: ConfigChange };
 
+/** The requests that are not votes. */
 export type ConfigQuery = Exclude<ConfigRequest, VoteRequest>;
 
 export type ConfigResponse =

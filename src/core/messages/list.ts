@@ -24,6 +24,8 @@ import {
 //
 // The response does not mark `scanned` and `valueBytes`. The decoder knows from the request whether to expect them.
 //
+// If a bucket has `partitionSegments`, only that many leading `/`-separated segments of a key decide its partition.
+//
 // A "feature" below is a protocol extension that older releases do not understand. The sender must check for it.
 
 /** Requests a replica's records for a key range in some of its partitions. */

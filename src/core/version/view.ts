@@ -77,6 +77,7 @@ export function isHidden(version: Version, clock: HlcTimestamp): boolean {
   return isExpired(version, clock) && kindOfLease(version.lease) !== "requested";
 }
 
+/** Removes duplicate attempts of the same write. */
 function withoutDuplicates(newestFirst: readonly Version[]): readonly Version[] {
   return newestFirst.filter(
     (version, at) => !newestFirst.slice(0, at).some((newer) => isSameWrite(newer, version)),

@@ -109,6 +109,7 @@ export class KeyFinder {
   }
 }
 
+/** @returns undefined if a stored key cannot be parsed. */
 function entriesOf(keys: readonly Uint8Array[]): readonly PageEntry<RecordKey>[] | undefined {
   const entries: PageEntry<RecordKey>[] = [];
   for (const bytes of keys) {

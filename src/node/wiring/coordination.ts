@@ -77,6 +77,7 @@ export class Coordination {
     this.coordinator.start();
   }
 
+  /** Called when this node's record for the key has changed. */
   changed(key: RecordKey): void {
     this.watches.changed(key);
     this.#subscribers.changed(key);

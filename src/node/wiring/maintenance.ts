@@ -203,6 +203,7 @@ export class Maintenance {
     this.#damageRepair.onPeerConnected();
   }
 
+  /** Records a hint: the peer has missed a write of this key. */
   addHint(peer: NodeId, key: RecordKey): void {
     this.#hints.add(peer, key);
   }

@@ -378,6 +378,7 @@ export class MajorityChanges {
   }
 }
 
+/** Of the proposals that the promising voters have accepted, the one with the highest ballot. */
 function latestAccepted({ responses }: Votes): AcceptedConfig | undefined {
   const votes = [...responses.values()];
   const proposals = votes.flatMap((vote) => (vote.granted ? (vote.accepted ?? []) : []));

@@ -141,6 +141,7 @@ export class Copier extends Worker {
     this.#pages = new PageCopier(options, modules, this);
   }
 
+  /** The peers that block the copy, with the reason. */
   get blockers(): ReadonlyMap<NodeId, string> {
     return this.#blockerReasons;
   }

@@ -9,6 +9,7 @@ import type { Parameters } from "./parameters.ts";
 /** What the client says about earlier attempts of an increment. */
 export interface Attempts {
   readonly writeId: string | undefined;
+  /** undefined if the request does not number its attempt. */
   readonly attempt: number | undefined;
   /** An ETag of the key that the client saw before its first attempt. */
   readonly after: string | undefined;

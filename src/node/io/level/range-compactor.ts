@@ -148,6 +148,7 @@ export class RangeCompactor extends Worker {
     this.wake(CHECK_EVERY_MS);
   }
 
+  /** Waits for the compaction in progress, and saves the counts. */
   override async close(): Promise<void> {
     await super.close();
     await this.#compactions.run(() => this.#saveCounts());

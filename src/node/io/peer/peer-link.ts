@@ -149,6 +149,7 @@ export class PeerLink {
     return this.#connection === undefined ? undefined : this.#peerProcess?.nodeInfo;
   }
 
+  /** Updates this peer's gauges. */
   showState(): void {
     const { peerInflight, peerQueued } = this.#modules.telemetry.metrics;
     const { id } = this.#options.peer;
@@ -180,6 +181,7 @@ export class PeerLink {
     this.#armSweep();
   }
 
+  /** Dials immediately, unless already connected or dialling. */
   dial(): void {
     if (this.#closed || this.#connection !== undefined || this.#dialling !== undefined) return;
     this.#redialTimer?.cancel();

@@ -45,6 +45,7 @@ import type { ReachablePeer } from "./peer-link.ts";
 const CONNECTIONS_MAX = 1_024;
 const HEADER_BYTES_MAX = 8 * 1024;
 const HEADERS_TIMEOUT_MS = 5_000;
+/** How often node:http checks for handshake timeouts. */
 const TIMEOUT_CHECK_MS = 500;
 /**
  * Rate limit for logging refusals, because anyone can connect under any id. It allows one line per interval for all

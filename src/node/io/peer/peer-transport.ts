@@ -201,6 +201,7 @@ export class PeerTransport implements Transport {
     return this.#links.get(peer)?.nodeInfo;
   }
 
+  /** Updates the per-peer gauges. */
   showState(): void {
     for (const link of this.#links.values()) link.showState();
   }

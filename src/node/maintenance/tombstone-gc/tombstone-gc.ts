@@ -149,6 +149,7 @@ export class TombstoneGc extends Worker {
   /** The first fence that this process has raised in this generation. A pass up to it began after the last restart. */
   #firstFenceOfRun: HlcTimestamp | undefined;
   #generation: string;
+  /** The generation in which the current pass began. */
   #passGeneration: string | undefined;
   /** The next local watermark, and whether it has waited out the copies of older versions that may be in flight. */
   #nextWatermark: { readonly compared: HlcTimestamp; waitedMs: number; isDue: boolean } | undefined;
@@ -391,6 +392,7 @@ export class TombstoneGc extends Worker {
     return this.#tickWork;
   }
 
+  /** Raises the watermark and the fence if they are due. */
   async #advance(): Promise<void> {
     const { generation } = this.#modules;
     if (generation() !== this.#generation) {

@@ -70,6 +70,7 @@ export class InboundTransfers implements MissingPartitions {
     return this.#progress.left.length === 0;
   }
 
+  /** The number of partitions still to be copied. */
   get left(): number {
     return this.#progress.left.length;
   }

@@ -162,6 +162,7 @@ export class KeyCommit {
     if (record.mode !== "strong") this.#modules.history.noteArrived(this.key, record, this.merged);
   }
 
+  /** Compares `merged` with the stored record, `before`. */
   #describeChange(before: KvRecord | undefined): void {
     // The maintenance task `rewrite` stores the record as if the old one were unknown, which removes any orphaned value
     // or index entry. It skips a quarantined key: without its corrupt bytes, the key would look absent after a restart.

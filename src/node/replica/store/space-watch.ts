@@ -81,7 +81,10 @@ export class SpaceWatch extends Worker {
       : undefined;
   }
 
-  /** See `FreeSpace.largeBytesMax`. */
+  /**
+   * The most that the next batch may write in large records. `admits` ignores sizes, which suffices only for small ones
+   * such as tombstones.
+   */
   get largeBytesMax(): number {
     return this.#freeSpace.largeBytesMax;
   }

@@ -1,4 +1,5 @@
 // The format of the write-ahead log and the manifest: `doc/log_format.md` and `db/write_batch.cc` in google/leveldb.
+// The node reads these files itself, for example to verify and salvage them, since LevelDB skips some damage silently.
 import { open, type FileHandle } from "node:fs/promises";
 import { latin1Text } from "../../../../core/encoding/bytes.ts";
 import { ByteReader } from "../../../../core/encoding/codec.ts";
