@@ -29,6 +29,7 @@ interface BackupModules {
   readonly client: KvClient;
   readonly signal: AbortSignal;
   readonly onNote: (text: string) => Promise<void>;
+  readonly warn: (text: string) => Promise<void>;
 }
 
 /** A failure only costs the backup its users, because its keys are worth having without them. */
@@ -37,23 +38,27 @@ export async function usersToBackUp(
     hadUsers,
     includeUsers = false,
   }: { readonly hadUsers: boolean; readonly includeUsers?: boolean },
-  { client, onNote, signal }: BackupModules,
+  { client, onNote, signal, warn }: BackupModules,
 ): Promise<Pick<Manifest, "users" | "usersOmitted">> {
   if (hadUsers && !includeUsers)
     await onNote("the backup does not include the users; an operator can add --include-users");
   if (!hadUsers || !includeUsers) return {};
-  let why = "they are in a file on the nodes; back up that file";
   try {
     const exported = await client.admin.exportUsers({ timeoutMs: ROW_TIMEOUT_MS, signal });
     const { users } = parseStoredUsers(exported);
     if (users.size > 0) return { users: usersJson(users) };
+    // The cluster stores none, so the backup lacks nothing that a restore could bring back.
+    await warn(
+      "the backup does not include the users: they are in a file on the nodes; back up that file",
+    );
+    return {};
   } catch (error) {
     if (!(error instanceof KvError) || signal.aborted) throw error;
-    why = hasCode(error, "route-not-found")
+    const usersOmitted = hasCode(error, "route-not-found")
       ? "the endpoint is a proxy, or a node with a release before 0.9.0"
       : error.message;
+    return { usersOmitted };
   }
-  return { usersOmitted: why };
 }
 
 export function userCount({ users }: Pick<Manifest, "users">): number {

@@ -8,6 +8,17 @@ import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { exitWith, kvAt, printed, statusOf, usersFile } from "./support.ts";
 
+test("with a users file, a backup with --include-users warns, and is complete", async () => {
+  const { ada, file } = await usersFile();
+  await using cluster = await startCluster({ nodes: 1, nodeOptions: { users: file } });
+  const run = kvAt(cluster.node("n1"), ada);
+  const backup = `${temporaryFolder()}/backup`;
+  expect(await run(`backup create ${backup} --include-users`)).toMatchObject(
+    exitWith(0, "back up that file"),
+  );
+  expect(await run(`backup verify ${backup}`)).toMatchObject({ exitCode: 0 });
+});
+
 test("backups and buckets change no access silently", async () => {
   const { ada, file, shop } = await usersFile();
   await using cluster = await startCluster({ nodes: 1, nodeOptions: { initialUsers: file } });
