@@ -145,7 +145,7 @@ async function create(
         ? undefined
         : await deletedKeysFinder({ clusterId, folder: dirname(file) }, modules);
     const hadUsers = typeof status.access?.users === "string";
-    const warn = (text: string) => output.warn(text);
+    const warn = (text: string) => progress.print(() => output.warn(text));
     const users = () => usersToBackUp({ ...flags, hadUsers }, { ...modules, warn });
     const made = await createBackup(
       { ...cluster, earlier, hadUsers },
