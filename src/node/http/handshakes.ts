@@ -33,6 +33,21 @@ export class Handshakes {
   }
 }
 
+/** Resolves when the first bytes have arrived, and leaves them unread. A connection that stays silent for `waitMs` is closed. */
+export function untilReadable(
+  socket: Socket,
+  waitMs: number,
+  resolve: (isOpen: boolean) => void,
+): void {
+  const timer = setTimeout(() => socket.destroy(), waitMs);
+  const end = (): void => {
+    clearTimeout(timer);
+    socket.off("readable", end).off("close", end);
+    resolve(!socket.destroyed);
+  };
+  socket.on("readable", end).on("close", end);
+}
+
 function clientOf({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress} ${remotePort}`;
 }

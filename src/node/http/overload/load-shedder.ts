@@ -142,9 +142,8 @@ export class LoadShedder {
   queueHandshake(connection: NewConnection): void {
     if (this.#options.loadShedding === "off") return connection.begin();
     const now = this.#modules.clock.now();
-    this.#connections.queue(connection, now);
+    this.#connections.queue(connection, now, () => this.#endTurnSoon());
     if (this.#timer === undefined) this.#startUpdates();
-    this.#endTurnSoon();
   }
 
   /** The node has closed a new connection, because it has too many. */
@@ -273,7 +272,8 @@ export class LoadShedder {
     const delayMs = Math.max(...[this.#connections, ...lanes].map((one) => one.delayMs(now)));
     const hasWaitingFailed = this.#detectOverload(delayMs, now);
     const { isOverloaded } = this.#detector;
-    const isSaturated = cpuDemand() >= SATURATED_DEMAND;
+    const demand = cpuDemand();
+    const isSaturated = demand >= SATURATED_DEMAND;
     if (isOverloaded || (isSaturated && delayMs >= STANDING_MS))
       backlog?.note(isOverloaded ? "overloaded" : "saturated", now);
     const { requestTimeoutMaxMs } = this.#options;
@@ -283,8 +283,8 @@ export class LoadShedder {
       );
       lane.update(isSaturated, now);
     }
-    this.#connections.shedQueuedBefore(now - (hasWaitingFailed ? UPDATE_MS : requestTimeoutMaxMs));
-    this.#connections.update(isSaturated, now);
+    this.#connections.shedQueuedBefore(hasWaitingFailed ? now : now - requestTimeoutMaxMs);
+    this.#connections.update({ demand, isSaturated }, now);
     telemetry.metrics.queuedRequests.with().set(lanes.reduce((sum, one) => sum + one.queued, 0));
     if (this.#connections.queued > 0) this.#endTurnSoon();
     // An idle node has no timer.

@@ -1,22 +1,27 @@
 import type { Instant } from "../../../ports/clock.ts";
 import type { OverloadDetector } from "./overload-detector.ts";
 
-/** A TLS connection that the process has accepted, but does not read yet. It either begins or is reset. */
+/** A TLS connection that the process has accepted. It either begins or is reset, unless its client closes it first. */
 export interface NewConnection {
   readonly address: string | undefined;
+  /** Calls `resolve` when the client has asked for the handshake, or with false if the connection has closed instead. */
+  readonly untilHello: (resolve: (isOpen: boolean) => void) => void;
   readonly begin: () => void;
   readonly reset: () => void;
 }
 
+type Queued = NewConnection & { readonly since: Instant };
+
 /** Beyond this delay the newest connection goes first, because its client is the likeliest to still need it. */
 const FIFO_MS_MAX = 100;
-/**
- * The callers of queued connections give up unseen. So if the queue still grows after this long, its growth counts as
- * lost. A queue that follows saturation is judged sooner: it is no burst, but callers whose connections are all in use.
- */
-const GROWTH_MS_MAX = { burst: 5_000, afterSaturation: 500 };
-/** The handshakes that an overloaded process may begin, and how many may wait. More would make nearly all calls time out. */
-const PACED = { perRequest: 0.02, perUpdate: 1, perUpdateWithSpareTime: 8, queuedMax: 16 };
+/** Fewer connections are no backlog: some clients connect long before they need to. It is also the limit in overload. */
+const QUEUED_FEW = 16;
+/** The callers of queued connections give up unseen. So if the queue still grows after this long, its growth counts as lost. */
+const BURST_MS_MAX = 5_000;
+/** A queue that forms at this CPU demand gets no such time. It is no burst, but callers whose connections are all in use. */
+const BUSY_DEMAND = 0.6;
+/** The handshakes that an overloaded process may begin. More would make nearly all calls time out. */
+const PACED = { perRequest: 0.02, perUpdate: 1, perUpdateWithSpareTime: 8 };
 /** A host that opens no more connections than this between two updates, as a health probe does, is not paced. */
 const RARE_MAX = 1;
 
@@ -28,13 +33,15 @@ export class NewConnections {
   readonly #detector: OverloadDetector;
   readonly #onShed: () => void;
   /** Oldest first. */
-  readonly #queue: (NewConnection & { readonly since: Instant })[] = [];
+  readonly #queue = new Set<Queued>();
+  /** Those whose clients have asked for the handshake. If others began, the work would come later, and all at once. */
+  #ready: Queued[] = [];
   /** The connections per host since the last update, plus half of the count before. */
   readonly #byAddress = new Map<string | undefined, number>();
   #budget = 0;
   #queuedAtUpdate = 0;
-  /** When requests alone last saturated the process. */
-  #saturatedAt: Instant = -Infinity;
+  /** A moving average of the CPU demand, from before the backlog. */
+  #usualDemand = 0;
 
   constructor(detector: OverloadDetector, onShed: () => void) {
     this.#detector = detector;
@@ -42,37 +49,49 @@ export class NewConnections {
   }
 
   get queued(): number {
-    return this.#queue.length;
+    return this.#queue.size;
   }
 
   delayMs(now: Instant): number {
-    return now - (this.#queue[0]?.since ?? now);
+    const [oldest] = this.#queue.size < QUEUED_FEW ? this.#ready : this.#queue;
+    return now - (oldest?.since ?? now);
   }
 
-  queue(connection: NewConnection, since: Instant): void {
+  /** @param onReady it can begin now */
+  queue(connection: NewConnection, since: Instant, onReady: () => void): void {
+    const { allowance, isOverloaded } = this.#detector;
     const count = (this.#byAddress.get(connection.address) ?? 0) + 1;
     this.#byAddress.set(connection.address, count);
-    if (this.#detector.isOverloaded && count <= RARE_MAX) return connection.begin();
-    if (
-      this.#detector.isOverloaded &&
-      this.#queue.length >= PACED.queuedMax * this.#detector.allowance
-    )
-      return this.#shed([connection]);
-    this.#queue.push({ ...connection, since });
+    if (isOverloaded && count <= RARE_MAX) return connection.begin();
+    // A long queue would keep a caller that is busy with connecting from ever using its connections.
+    const isFull = isOverloaded && this.#queue.size >= QUEUED_FEW * Math.sqrt(allowance);
+    if (isFull) return this.#shed(connection);
+    const queued = { ...connection, since };
+    this.#queue.add(queued);
+    connection.untilHello((isOpen) => {
+      if (!isOpen) this.#queue.delete(queued);
+      if (!this.#queue.has(queued)) return;
+      this.#ready.push(queued);
+      onReady();
+    });
   }
 
   /** Call it at the end of a turn. @returns whether a connection began */
   beginOne(finishedRequests: number, now: Instant): boolean {
+    const { isOverloaded } = this.#detector;
     this.#earn(finishedRequests * PACED.perRequest);
-    if (this.#queue.length === 0 || (this.#detector.isOverloaded && this.#budget < 1)) return false;
-    if (this.#detector.isOverloaded) this.#budget -= 1;
-    (this.delayMs(now) > FIFO_MS_MAX ? this.#queue.pop() : this.#queue.shift())?.begin();
+    if (isOverloaded && this.#budget < 1) return false;
+    const next = this.delayMs(now) > FIFO_MS_MAX ? this.#ready.pop() : this.#ready.shift();
+    if (next === undefined) return false;
+    if (isOverloaded) this.#budget -= 1;
+    this.#queue.delete(next);
+    next.begin();
     return true;
   }
 
-  update(isSaturated: boolean, now: Instant): void {
-    this.#countGrowth(isSaturated, now);
-    this.#earn(isSaturated ? PACED.perUpdate : PACED.perUpdateWithSpareTime);
+  update(load: { readonly demand: number; readonly isSaturated: boolean }, now: Instant): void {
+    this.#countGrowth(load.demand, now);
+    this.#earn(load.isSaturated ? PACED.perUpdate : PACED.perUpdateWithSpareTime);
     for (const [address, count] of this.#byAddress) {
       if (count > RARE_MAX) this.#byAddress.set(address, count / 2);
       else this.#byAddress.delete(address);
@@ -80,35 +99,38 @@ export class NewConnections {
   }
 
   shedQueuedBefore(instant: Instant): void {
-    this.#shed(
-      this.#queue.splice(0, this.#queue.findLastIndex(({ since }) => since < instant) + 1),
-    );
+    for (const queued of this.#queue) {
+      if (queued.since >= instant) break;
+      this.#queue.delete(queued);
+      this.#shed(queued);
+    }
+    this.#ready = this.#ready.filter((queued) => this.#queue.has(queued));
   }
 
   resetAll(): void {
-    for (const { reset } of this.#queue.splice(0)) reset();
+    for (const { reset } of this.#queue) reset();
+    this.#queue.clear();
+    this.#ready = [];
   }
 
-  #countGrowth(isSaturated: boolean, now: Instant): void {
-    const [oldest] = this.#queue;
-    const growth = this.#queue.length - this.#queuedAtUpdate;
-    this.#queuedAtUpdate = this.#queue.length;
-    if (oldest === undefined && isSaturated) this.#saturatedAt = now;
-    if (oldest === undefined || growth <= 0) return;
-    const { afterSaturation, burst } = GROWTH_MS_MAX;
-    const msMax = oldest.since - this.#saturatedAt < afterSaturation ? afterSaturation : burst;
-    if (now - oldest.since >= msMax) this.#detector.count("lost", growth);
+  #countGrowth(demand: number, now: Instant): void {
+    const growth = this.#queue.size - this.#queuedAtUpdate;
+    this.#queuedAtUpdate = this.#queue.size;
+    const isBacklog = this.#queue.size >= QUEUED_FEW;
+    // In overload, the queue grows with the allowance.
+    if (this.#detector.isOverloaded) this.#usualDemand = 0;
+    else if (!isBacklog) this.#usualDemand += (demand - this.#usualDemand) / 4;
+    const isBurst = this.#usualDemand < BUSY_DEMAND && this.delayMs(now) < BURST_MS_MAX;
+    if (isBacklog && growth > 0 && !isBurst) this.#detector.count("lost", growth);
   }
 
-  #shed(connections: readonly NewConnection[]): void {
-    for (const { reset } of connections) {
-      this.#onShed();
-      reset();
-    }
+  #shed({ reset }: NewConnection): void {
+    this.#onShed();
+    reset();
   }
 
   #earn(handshakes: number): void {
     const { allowance } = this.#detector;
-    this.#budget = Math.min(PACED.queuedMax * allowance, this.#budget + handshakes * allowance);
+    this.#budget = Math.min(QUEUED_FEW * allowance, this.#budget + handshakes * allowance);
   }
 }

@@ -99,7 +99,7 @@ export class ModelNode {
   connect(address: string): Promise<boolean> {
     return new Promise((resolve) => {
       const [begin, reset] = [() => resolve(true), () => resolve(false)];
-      this.shedder.queueHandshake({ address, begin, reset });
+      this.shedder.queueHandshake({ address, begin, reset, untilHello: (hello) => hello(true) });
     });
   }
 

@@ -4,7 +4,7 @@ import { RecordingTelemetry } from "../../../../../src/simulation/adapters/recor
 import { ModelNode } from "./model-node.ts";
 
 /** A shedder whose turns and updates the test runs. */
-function steppedShedder() {
+function steppedShedder(cpuDemand = () => 1) {
   let now = 0;
   const turns: (() => void)[] = [];
   const updates: (() => void)[] = [];
@@ -26,16 +26,18 @@ function steppedShedder() {
       requestTimeoutMs: 2_000,
       requestTimeoutMaxMs: 30_000,
     },
-    { clock, telemetry: new RecordingTelemetry(), cpuDemand: () => 1 },
+    { clock, telemetry: new RecordingTelemetry(), cpuDemand },
   );
   return {
     refuse(count: number): void {
       for (let nth = 0; nth < count; nth++) shedder.refuse("write", record("429"));
     },
-    connect(count: number): void {
+    /** @param hellos receives a function per connection that sends its hello; by default that has arrived */
+    connect(count: number, hellos?: ((isOpen: boolean) => void)[]): void {
       for (let nth = 0; nth < count; nth++)
         shedder.queueHandshake({
           address: "service",
+          untilHello: (resolve) => (hellos ? void hellos.push(resolve) : resolve(true)),
           begin: record(`${nth}`),
           reset: record("reset"),
         });
@@ -63,24 +65,47 @@ test("one handshake begins per turn: in order, and the newest first once the que
   expect(turns).toEqual([["0"], ["1"], ["5"], ["4"]]);
 });
 
-test.each([
-  { arrivingMs: 4_500, wasSaturated: false, isReset: false },
-  { arrivingMs: 6_000, wasSaturated: false, isReset: true },
-  { arrivingMs: 1_500, wasSaturated: true, isReset: true },
-])("handshakes arrive too fast: %o", ({ arrivingMs, isReset, wasSaturated }) => {
+test("a handshake takes its turn only once the client has asked for it", () => {
   const node = steppedShedder();
-  if (wasSaturated) {
-    node.connect(1);
-    node.endTurn();
-    node.endTurn(100);
-  }
+  const hellos: ((isOpen: boolean) => void)[] = [];
+  node.connect(4, hellos);
+  expect(node.endTurn()).toEqual([]);
+  for (const [nth, hello] of hellos.entries()) if (nth > 0) hello(nth !== 2);
+  expect([node.endTurn(), node.endTurn(), node.endTurn()]).toEqual([["1"], ["3"], []]);
+});
+
+test("a few connections that stay silent on a busy node are not reset", () => {
+  const node = steppedShedder();
   const events: string[] = [];
-  for (let ms = 0; ms < 29_000; ms += 100) {
-    if (ms < arrivingMs) node.connect(5);
+  for (let ms = 0; ms < 10_000; ms += 100) {
+    if (ms % 1_000 === 0) node.connect(1, []);
     events.push(...node.endTurn(100));
   }
+  expect(events).toEqual([]);
+});
+
+test.each([
+  { arrivingMs: 4_500, wasBusy: false, isReset: false },
+  { arrivingMs: 6_000, wasBusy: false, isReset: true },
+  { arrivingMs: 800, wasBusy: true, isReset: false },
+  { arrivingMs: 1_500, wasBusy: true, isReset: true },
+])("handshakes arrive too fast: %o", ({ arrivingMs, isReset, wasBusy }) => {
+  let demand = wasBusy ? 0.8 : 0.2;
+  const node = steppedShedder(() => demand);
+  // An idle shedder takes no readings.
+  const hellos: ((isOpen: boolean) => void)[] = [];
+  node.connect(1, hellos);
+  for (let ms = 0; ms < 1_000; ms += 100) node.endTurn(100);
+  hellos[0]?.(false);
+  demand = 1;
+  const events: string[] = [];
+  for (let ms = 0; ms < 25_000; ms += 100) {
+    if (ms < arrivingMs) node.connect(20);
+    events.push(...node.endTurn(100));
+    for (let turn = 0; turn < 4; turn++) events.push(...node.endTurn());
+  }
   expect(events.includes("reset")).toBe(isReset);
-  expect(events).toHaveLength(arrivingMs / 20);
+  expect(events).toHaveLength(arrivingMs / 5);
 });
 
 test("a busy node in overload spends little on a flood of TLS handshakes, but lets each probe in", async () => {
