@@ -104,6 +104,12 @@ export type OnResponse<T> = (response: ReplicaResponse<T>) => void;
 export type GroupResponse<T> = ReplicaResponse<readonly ReplicaResponse<T>[]>;
 export type OnGroupResponse<T> = (response: GroupResponse<T>) => void;
 
+/** A part of a streamed response: some keys' responses, each with the key's index in the request. */
+export type ResponsePart<T> = readonly {
+  readonly at: number;
+  readonly response: ReplicaResponse<T>;
+}[];
+
 /** Stands in for a key that a group response has left out. */
 const MISSING: Failure = { kind: "unknown", reason: "damaged-answer" };
 

@@ -1,4 +1,4 @@
-import type { OnGroupResponse, OnResponse } from "../core/response.ts";
+import type { OnGroupResponse, OnResponse, OnResponseAt } from "../core/response.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { SequencerResponse, SequencerRequest } from "../core/messages/sequencer.ts";
 import type { TurnRequest } from "../core/messages/turn.ts";
@@ -22,6 +22,12 @@ export interface Sequencer {
     deadline: Instant,
     onResponse: OnGroupResponse<SequencerResponse>,
     span?: Span,
+  ): void;
+  /** Runs 1 to `BATCH_ITEMS_MAX` untraced writes, and responds to each as soon as it has ended. */
+  sequenceStreamed(
+    requests: readonly SequencerRequest[],
+    deadline: Instant,
+    onResponse: OnResponseAt<SequencerResponse>,
   ): void;
   /** Responds to `wait` when the write is first in the key's queue and the key seems to have no value. */
   turn(request: TurnRequest, deadline: Instant, onResponse: OnResponse<"applied">): void;

@@ -24,6 +24,11 @@ export interface OutgoingRequest {
   readonly isLongPoll?: boolean | undefined;
   /** Appends the payload to the bytes that are sent next; called within `send`, at most once. */
   readonly encode: (writer: ByteWriter) => void;
+  /**
+   * For a request whose response is streamed: gets each part, in any order, and returns whether more are expected. The
+   * request stays in flight until then, and `onReply` gets the last part again, or the failure.
+   */
+  readonly onPart?: ((payload: Uint8Array) => boolean) | undefined;
   /** Called exactly once, perhaps within `send`. The payload belongs to the caller. */
   onReply(reply: Reply): void;
 }
@@ -65,8 +70,8 @@ export interface Transport {
 }
 
 /**
- * Responds to one peer request exactly once, during the call or later. `requester` is the peer's node info,
- * which determines the formats that the response may use.
+ * Responds to one peer request, during the call or later: exactly once, or once for each part of a streamed response.
+ * `requester` is the peer's node info, which determines the formats that the response may use.
  */
 export type RequestHandler = (
   payload: Uint8Array,

@@ -98,6 +98,25 @@ export function transportSuite(
       expect([...bytesOf(replies[0])]).toEqual([1, 0, ...payload]);
     });
 
+    test("keeps a request in flight until the last part of a streamed response", async () => {
+      await startBoth(holdRequest);
+      const parts: string[] = [];
+      const replies: Reply[] = [];
+      one.send(N2, {
+        deadline: world.now() + LONG_MS,
+        encode: () => {},
+        onPart: (payload) => parts.push(utf8Text(payload) ?? "") < 2,
+        onReply: (reply) => replies.push(reply),
+      });
+      await world.until("the request", () => pending.length > 0);
+      pending[0]?.respond((writer) => writer.bytes(utf8("first")));
+      await world.until("a part", () => parts.length > 0);
+      expect(replies).toEqual([]);
+      pending[0]?.respond((writer) => writer.bytes(utf8("last")));
+      await waitForReply(replies);
+      expect(parts).toEqual(["first", "last"]);
+    });
+
     test("delivers empty requests and empty responses", async () => {
       const seen: number[] = [];
       await startBoth((payload, respond) => {

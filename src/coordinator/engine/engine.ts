@@ -56,7 +56,8 @@ export class Engine implements Scheduler {
   ): void {
     round.continueWith(onEnd, caller);
     const { bytes, phase, sharedKey } = round;
-    if (sharedKey === undefined || phase.sendMany === undefined || bytes > GROUPED_VALUE_BYTES_MAX)
+    const isShareable = (phase.sendMany ?? phase.sendStreamed) !== undefined;
+    if (sharedKey === undefined || !isShareable || bytes > GROUPED_VALUE_BYTES_MAX)
       return this.#fanOut(new Outbox<I, T>(round));
     // An outbox takes only rounds of its own phase, and so of its own types.
     const outboxes = this.#outboxes as Outbox<I, T>[];
@@ -70,7 +71,9 @@ export class Engine implements Scheduler {
     };
     // A batch is complete already.
     const mayGrow = outbox.batch === undefined && phase.sendsAtOnce !== true;
-    if (mayGrow && this.#isBusy) this.#modules.clock.soon(flush);
+    // A coordinator-only node may have only phases that delegate in flight, and must still gather a streamed one.
+    const isBusy = this.#isBusy || (phase.sendStreamed !== undefined && this.#running.length > 0);
+    if (mayGrow && isBusy) this.#modules.clock.soon(flush);
     else void Promise.resolve().then(flush);
   }
 

@@ -45,8 +45,14 @@ export class FanOutMonitor {
     );
   }
 
-  /** The local replica and hedged requests do not set the hedging delay: their times are not representative. */
-  received({ failure, isLocal, node, reason, span, tookMs }: Message): void {
+  /**
+   * The local replica and hedged requests do not set the hedging delay: their times are not representative.
+   *
+   * @param result that of one key, if the response is streamed
+   */
+  received(message: Message, result: SentRequest = message): void {
+    const { isLocal, node, reason, span } = message;
+    const { failure, tookMs } = result;
     this.#metrics.replicaAnswers.with(node, this.#label, failure ?? "ok").add();
     span?.end(failure);
     if (tookMs === undefined) return;

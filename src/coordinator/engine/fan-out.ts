@@ -281,9 +281,13 @@ export class FanOut<I, T> implements Scheduled {
     message.span = this.#monitor.sending(message, isTraced);
     this.#sendsLeft -= 1;
     if (this.#sendsLeft < 0) return;
-    const { send, sendMany } = this.phase;
+    const { send, sendMany, sendStreamed } = this.phase;
     if (rounds.length === 1 && send !== undefined)
       return send(message, first.item, (response) => this.#receiveOne(message, first, response));
+    if (sendStreamed !== undefined)
+      return sendStreamed(message, rounds.map(itemOf), (response, at) =>
+        this.#receiveStreamed(message, at, response),
+      );
     assert(sendMany !== undefined, "only a phase with a request for several keys is shared");
     sendMany(message, rounds.map(itemOf), (response) => this.#receiveMany(message, response));
   }
@@ -292,6 +296,17 @@ export class FanOut<I, T> implements Scheduled {
     const now = this.#modules.clock.now();
     round.receive(message.node, response, now);
     this.#monitor.received(message);
+    this.#afterResponse(round, now);
+    this.#advance(now);
+  }
+
+  #receiveStreamed(message: Message<I, T>, at: number, response: ReplicaResponse<T>): void {
+    const now = this.#modules.clock.now();
+    const round = message.rounds[at];
+    assert(round !== undefined, "a response is for a key of the message");
+    const own = round.detach(message);
+    round.receive(message.node, response, now);
+    this.#monitor.received(message, own);
     this.#afterResponse(round, now);
     this.#advance(now);
   }

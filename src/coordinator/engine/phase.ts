@@ -1,5 +1,5 @@
 import type { NodeId } from "../../core/ids.ts";
-import type { OnGroupResponse, OnResponse } from "../../core/response.ts";
+import type { OnGroupResponse, OnResponse, OnResponseAt } from "../../core/response.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { Span } from "../../ports/tracing.ts";
@@ -17,8 +17,10 @@ export interface Phase<I, T> {
   readonly label?: string;
   /** Sends the request for one key. Without it, one key travels in the request for several. */
   readonly send?: (to: Recipient, item: I, onResponse: OnResponse<T>) => void;
-  /** Sends the request for several keys. Without it, each round has its own messages. */
+  /** Sends the request for several keys. Without it or `sendStreamed`, each round has its own messages. */
   readonly sendMany?: (to: Recipient, items: readonly I[], onResponse: OnGroupResponse<T>) => void;
+  /** Instead of `sendMany`, where one key may take much longer than the others: each gets its response by itself. */
+  readonly sendStreamed?: (to: Recipient, items: readonly I[], onResponse: OnResponseAt<T>) => void;
   /** Only the first replica sends the value, and the rest of the initial ones a digest (`Recipient.isDigest`). */
   readonly usesDigests?: boolean;
   /** Whether a response of `sendMany` has left out a large value, so that the key is requested again with `send`. */

@@ -5,7 +5,7 @@ import type { NodeId } from "../../core/ids.ts";
 import type { SequencerRequest, SequencerResponse } from "../../core/messages/sequencer.ts";
 import { listedBytesOf } from "../../core/messages/transaction-step.ts";
 import { SequencerQuorum } from "../../core/quorum/sequencer-quorum.ts";
-import { responseAt, type OnResponse } from "../../core/response.ts";
+import type { OnResponse } from "../../core/response.ts";
 import type { WriteEffects } from "../../core/version/update.ts";
 import {
   FORWARD_LABEL,
@@ -15,11 +15,11 @@ import {
   type ForwardModules,
   type ForwardPlan,
 } from "./forward-plan.ts";
-import { withReforwarding } from "./reforward.ts";
+import { withReforwarding, withStreamedReforwarding } from "./reforward.ts";
 import { writeFailure, type Written } from "../quorum/replicate.ts";
 import type { Instant } from "../../ports/clock.ts";
 import { promised, type Caller } from "../engine/caller.ts";
-import type { Phase } from "../engine/phase.ts";
+import type { Phase, Recipient } from "../engine/phase.ts";
 import { Round, type RoundEnd } from "../engine/round.ts";
 
 const LOCKED_RETRY_AFTER_MS = 50;
@@ -36,16 +36,20 @@ export type ForwardResult =
 
 type ForwardRound = Round<Forward, SequencerResponse, SequencerQuorum>;
 
+/**
+ * With which others a forward may share a message:
+ *
+ * - `shared`: those that can wait for each other, because the sequencer responds when all have ended
+ * - `streamed`: those of other single writes, each of which gets its response as soon as it has ended
+ */
+type Sharing = "alone" | "shared" | "streamed";
+
 /** A remote proposer is watched, so that its operations can be forwarded again if it fails (`reforward.ts`). */
 const FORWARD: Phase<Forward, SequencerResponse> = {
   name: "forward",
   label: FORWARD_LABEL,
   delegates: true,
-  send({ deadline, isLocal, node, span }, { modules, plan, request }, onResponse) {
-    const isWatched = plan.mayReforward === true && !isLocal;
-    const respond = isWatched ? reforwarding(plan, node, onResponse, modules) : onResponse;
-    modules.sequencers.of(node).sequence(request, deadline, respond, span);
-  },
+  send: sendAlone,
   sendMany({ deadline, isLocal, node, span }, forwards, onResponse) {
     const modules = forwards[0]?.modules;
     assert(modules !== undefined, "a message has a key");
@@ -54,6 +58,23 @@ const FORWARD: Phase<Forward, SequencerResponse> = {
     const respond = isWatched ? withReforwarding(plans, node, onResponse, modules) : onResponse;
     const requests = forwards.map(({ request }) => request);
     modules.sequencers.of(node).sequenceMany(requests, deadline, respond, span);
+  },
+};
+
+const STREAMED_FORWARD: Phase<Forward, SequencerResponse> = {
+  name: "forward",
+  label: FORWARD_LABEL,
+  delegates: true,
+  send: sendAlone,
+  sendStreamed({ deadline, isLocal, node }, forwards, onResponse) {
+    const modules = forwards[0]?.modules;
+    assert(modules !== undefined, "a message has a key");
+    const plans = forwards.map(({ plan }) => plan);
+    const respond = isLocal
+      ? onResponse
+      : withStreamedReforwarding(plans, node, onResponse, modules);
+    const requests = forwards.map(({ request }) => request);
+    modules.sequencers.of(node).sequenceStreamed(requests, deadline, respond);
   },
 };
 
@@ -94,22 +115,18 @@ export class Forward {
     this.#caller = caller;
   }
 
-  /**
-   * A sequencer responds to a message when all of its writes have ended, and one may wait for a locked key. So only the
-   * first tries of one batch share a message.
-   */
+  /** Only the first try may share a message. */
   start(): void {
-    const { deadline } = this.plan;
-    this.send(deadline.batch === undefined || mayReturnValue(this.plan) ? "alone" : "shared");
+    this.send(sharingOf(this.plan));
   }
 
   /** Instead of `start`, for a caller that knows whether the operation can wait. */
-  send(sharing: "alone" | "shared"): void {
+  send(sharing: Sharing): void {
     const { content, deadline, key, step } = this.plan;
     const round: ForwardRound = new Round({
-      phase: FORWARD,
+      phase: sharing === "streamed" ? STREAMED_FORWARD : FORWARD,
       item: this,
-      sharedKey: sharing === "shared" ? key : undefined,
+      sharedKey: sharing === "alone" ? undefined : key,
       bytes: (content?.value.length ?? 0) + listedBytesOf(step),
       replicas: this.#order.slice(this.#at, this.#at + 1),
       quorum: new SequencerQuorum(),
@@ -162,6 +179,14 @@ export function forward(
   return promised((caller) => new Forward(plan, order, modules, caller).start());
 }
 
+function sharingOf(plan: ForwardPlan): Sharing {
+  const { batch, span } = plan.deadline;
+  if (mayReturnValue(plan)) return "alone";
+  if (batch !== undefined) return "shared";
+  // `mayReforward` marks a `strong` write. A traced one needs its own trace context, and a message has only one.
+  return plan.mayReforward === true && span === undefined ? "streamed" : "alone";
+}
+
 /**
  * The sequencer may respond to these with the key's value, which can be too large for a shared response: a read, a
  * repair and a conditional increment.
@@ -170,20 +195,16 @@ function mayReturnValue({ action, condition, update }: ForwardPlan): boolean {
   return action !== "write" || (condition !== undefined && update?.kind === "increment");
 }
 
-/** {@link withReforwarding} for a single operation. */
-function reforwarding(
-  plan: ForwardPlan,
-  proposer: NodeId,
+function sendAlone(
+  { deadline, isLocal, node, span }: Recipient,
+  { modules, plan, request }: Forward,
   onResponse: OnResponse<SequencerResponse>,
-  modules: ForwardModules,
-): OnResponse<SequencerResponse> {
-  const respond = withReforwarding(
-    [plan],
-    proposer,
-    (all) => onResponse(responseAt(all, 0)),
-    modules,
-  );
-  return (response) => respond({ kind: "ok", value: [response] });
+): void {
+  const sequencer = modules.sequencers.of(node);
+  if (plan.mayReforward !== true || isLocal)
+    return sequencer.sequence(request, deadline, onResponse, span);
+  const respond = withStreamedReforwarding([plan], node, onResponse, modules);
+  sequencer.sequence(request, deadline, (response) => respond(response, 0), span);
 }
 
 export class KeyLockedError extends KvError {

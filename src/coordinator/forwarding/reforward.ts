@@ -9,6 +9,7 @@ import {
   responseAt,
   type OnGroupResponse,
   type OnResponse,
+  type OnResponseAt,
   type ReplicaResponse,
 } from "../../core/response.ts";
 import { rulesOutEarlierAttempt } from "../../core/version/strong/condition.ts";
@@ -88,6 +89,40 @@ export function withReforwarding(
     const hasFailed = response.kind === "ok" ? response.value.some(isUnknown) : isUnknown(response);
     if (reforwards.length === 0 && !hasFailed) return onResponse(response);
     eachReforward().forEach((reforward, at) => reforward.onOriginal(responseAt(response, at)));
+  };
+}
+
+/**
+ * {@link withReforwarding} for operations that get their responses one by one.
+ *
+ * @returns the callback for the proposer's response to each
+ */
+export function withStreamedReforwarding(
+  plans: readonly ForwardPlan[],
+  proposer: NodeId,
+  onResponse: OnResponseAt<SequencerResponse>,
+  modules: ForwardModules,
+): OnResponseAt<SequencerResponse> {
+  const sentAt = modules.clock.now();
+  // No copy may follow a rejection that was reported, so only those without a response are watched.
+  const isPending = plans.map(() => true);
+  let left = plans.length;
+  // Stays empty while the proposer is healthy.
+  const reforwards: (Reforward | undefined)[] = [];
+  const reforwardAt = (at: number): Reforward => {
+    const plan = plans[at];
+    assert(plan !== undefined, "a response is for an operation of the message");
+    const respond = (response: Response): void => onResponse(response, at);
+    return (reforwards[at] ??= new Reforward({ plan, proposer, sentAt, respond }, modules));
+  };
+  const unsubscribe = modules.replicas.whileSuspect(proposer, () => {
+    for (const at of plans.keys()) if (isPending[at] === true) reforwardAt(at).onSuspicion();
+  });
+  return (response, at) => {
+    isPending[at] = false;
+    if (--left === 0) unsubscribe();
+    if (reforwards[at] === undefined && !isUnknown(response)) onResponse(response, at);
+    else reforwardAt(at).onOriginal(response);
   };
 }
 

@@ -1,4 +1,9 @@
-import { reasonText, type OnGroupResponse, type OnResponse } from "../../core/response.ts";
+import {
+  reasonText,
+  type OnGroupResponse,
+  type OnResponse,
+  type OnResponseAt,
+} from "../../core/response.ts";
 import { KvError } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
@@ -259,6 +264,16 @@ export class LocalSequencer implements Sequencer {
         request.step === undefined ? requests : undefined,
       );
     sequenceEach({ sequence }, { requests, deadline, span }, this.#modules.clock, onResponse);
+  }
+
+  sequenceStreamed(
+    requests: readonly SequencerRequest[],
+    deadline: Instant,
+    onResponse: OnResponseAt<SequencerResponse>,
+  ): void {
+    requests.forEach((request, at) =>
+      this.sequence(request, deadline, (response) => onResponse(response, at)),
+    );
   }
 
   /**

@@ -36,13 +36,16 @@ export class InFlight<T> {
     return number;
   }
 
+  get(number: number): T | undefined {
+    const slot = this.#slotOf(number);
+    return this.#numbers[slot] === number ? this.#values[slot] : undefined;
+  }
+
   /** Frees the number. @returns its item, if any */
   take(number: number): T | undefined {
-    const slot = this.#slotOf(number);
-    if (this.#numbers[slot] !== number) return undefined;
-    const value = this.#values[slot];
+    const value = this.get(number);
     if (value === undefined) return undefined;
-    this.#values[slot] = undefined;
+    this.#values[this.#slotOf(number)] = undefined;
     this.#size -= 1;
     return value;
   }

@@ -148,6 +148,13 @@ export class FailureDetector {
     if (this.#isLate(request, now)) this.#lateUntil = now + LATE_MS;
   }
 
+  /** A part of a streamed response ends a silence as a response does, but its request is still pending. */
+  recordPart(now: number): void {
+    this.#silentSince = this.#pending.size > 0 ? now : undefined;
+    if (this.#silent) this.#stallEndedAt = now;
+    this.#silent = false;
+  }
+
   /** The caller has stopped waiting for the response. The request still counts against the peer. */
   recordAbandoned(id: number, now: number): void {
     const request = this.#pending.take(id);

@@ -82,7 +82,7 @@ import {
 } from "./tree.ts";
 import { decodeTurnRequest, encodeTurnRequest, type TurnRequest } from "./turn.ts";
 import { assert } from "../assert.ts";
-import type { ReplicaResponse } from "../response.ts";
+import type { ReplicaResponse, ResponsePart } from "../response.ts";
 import {
   decodeEnveloped,
   encodeEnvelope,
@@ -106,6 +106,7 @@ import {
   decodeLogResponse,
   decodeReadResponse,
   decodeReportResponse,
+  decodeResponsePart,
   decodeScanResponse,
   decodeSequencerResponse,
   decodeTimestampQueryResponse,
@@ -117,6 +118,7 @@ import {
   encodeLogResponse,
   encodeReadResponse,
   encodeReportResponse,
+  encodeResponsePart,
   encodeScanResponse,
   encodeSequencerResponse,
   encodeTimestampQueryResponse,
@@ -204,6 +206,10 @@ const TIMESTAMP = { encode: encodeTimestampQueryResponse, decode: decodeTimestam
 const VOTE: KeyCodec<Keyed, Vote> = {
   encode: encodeVoteResponse,
   decode: (reader, { key }) => decodeVoteResponse(reader, key),
+};
+const FORWARDED: KeyCodec<Keyed, SequencerResponse> = {
+  encode: encodeSequencerResponse,
+  decode: (reader, { key }) => decodeSequencerResponse(reader, key),
 };
 /**
  * Unlike other responses, a heartbeat's has no leading status byte, so it cannot express a refusal. One that is sent
@@ -424,10 +430,28 @@ const REQUESTS = {
       kind: "forward-many",
       requests: decodeEachSized(reader, decodeForward),
     }),
-    response: forEachOf(({ requests }) => requests, {
-      encode: encodeSequencerResponse,
-      decode: (reader, { key }: Keyed) => decodeSequencerResponse(reader, key),
+    response: forEachOf(({ requests }) => requests, FORWARDED),
+    buckets: ({ requests }) => bucketsOfKeys(requests),
+    waitsFor: () => "key",
+  }),
+  /**
+   * The same for the writes of different clients. The response is streamed, so that none waits for another: each part
+   * has the writes that have just ended. Needs the feature `streamed-forwards`.
+   */
+  "forward-streamed": row<
+    Request<"forward-streamed", { readonly requests: readonly SequencerRequest[] }>,
+    ResponsePart<SequencerResponse>
+  >({
+    tag: 0x84,
+    encode: (writer, { requests }) => encodeEachSized(writer, requests, encodeForward),
+    decode: (reader) => ({
+      kind: "forward-streamed",
+      requests: decodeEachSized(reader, decodeForward),
     }),
+    response: {
+      encode: (writer, part) => encodeResponsePart(writer, part, FORWARDED.encode),
+      decode: (payload, { requests }) => decodeResponsePart(payload, requests, FORWARDED.decode),
+    },
     buckets: ({ requests }) => bucketsOfKeys(requests),
     waitsFor: () => "key",
   }),

@@ -6,6 +6,7 @@ import {
   type ReplicaResponse,
   type Failure,
   type GroupResponse,
+  type ResponsePart,
 } from "../response.ts";
 import { copyBytes } from "../encoding/bytes.ts";
 import { decodeContext, encodeContext } from "../causal/context.ts";
@@ -31,7 +32,7 @@ import type { ReportBytes } from "./report.ts";
 import { decodeScanned, encodeScanned, type ScanResponse } from "./scan.ts";
 import { decodeVote, encodeVote, type Vote } from "./vote.ts";
 import type { AttemptReport } from "../attempts/attempt.ts";
-import { encodeSized } from "./key-group.ts";
+import { decodeEach, encodeEach, encodeSized } from "./key-group.ts";
 
 // The encoding of the responses to the requests in `request.ts`. The first byte is a status. `RESPONSE_REFUSED` (the
 // request was not executed) and `RESPONSE_UNKNOWN` (it may have been) are followed by a reason, and mean the same in
@@ -342,6 +343,38 @@ export function decodeGroupResponse<I, T>(
   if (status !== RESPONSE_OK) return decodeFailure(reader, status);
   const value = items.map((item) => decode(reader.part(reader.u32()), item));
   reader.finish();
+  return { kind: "ok", value };
+}
+
+/** After the status, with sizes in bytes: count 2 | (index 2 | length 4 | response)… */
+export function encodeResponsePart<T>(
+  writer: ByteWriter,
+  part: ReplicaResponse<ResponsePart<T>>,
+  encode: (writer: ByteWriter, response: ReplicaResponse<T>) => void,
+): void {
+  if (part.kind !== "ok") return encodeFailure(writer, part);
+  writer.u8(RESPONSE_OK);
+  encodeEach(writer, part.value, (_, { at, response }) => {
+    writer.u16(at);
+    encodeSized(writer, response, encode);
+  });
+}
+
+/** @throws DecodeError */
+export function decodeResponsePart<I, T>(
+  payload: Uint8Array,
+  items: readonly I[],
+  decode: (reader: ByteReader, item: I) => ReplicaResponse<T>,
+): ReplicaResponse<ResponsePart<T>> {
+  const reader = new ByteReader(payload);
+  const status = reader.u8();
+  if (status !== RESPONSE_OK) return decodeFailure(reader, status);
+  const value = decodeEach(reader, () => {
+    const at = reader.u16();
+    const item = items[at];
+    if (item === undefined) throw new DecodeError(`a response for key ${at} of ${items.length}`);
+    return { at, response: decode(reader.part(reader.u32()), item) };
+  });
   return { kind: "ok", value };
 }
 

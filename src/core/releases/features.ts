@@ -131,6 +131,8 @@ export const FEATURES = {
   "shared-intents": { since: "0.9.0", sent: "final" },
   /** The steps of transactions are binary (`messages/step-codec.ts`), and a `forward-many` may carry them. */
   "binary-steps": { since: "0.10.0", sent: "known" },
+  /** The forwards of single writes share a request, whose response is streamed: `forward-streamed`. */
+  "streamed-forwards": { since: "0.11.0", sent: "known" },
   /** Peers remember that a node ran with `--accept-data-loss`: `node/cluster/resync/consent.ts`. */
   "single-consent": { since: "0.9.0", sent: "known" },
   /** A put keeps its key's expiry: `keepTtl` in `messages/sequencer.ts`. */

@@ -256,11 +256,12 @@ export class InProcessTransport implements Transport, Host {
 
   #receive(peer: NodeId, correlation: number, payload: Uint8Array): void {
     const link = this.#linkTo(peer);
-    const request = link.pending.get(correlation);
-    link.pending.delete(correlation);
+    const expectsMore = link.pending.get(correlation)?.onPart?.(payload) === true;
+    const request = expectsMore ? undefined : link.pending.get(correlation);
+    if (!expectsMore) link.pending.delete(correlation);
     const isOwed = [...link.pending.values()].some(({ isLongPoll }) => isLongPoll !== true);
     link.silentSince = isOwed ? this.clock.now() : undefined;
-    // undefined for a duplicate, or for a response whose request has already ended.
+    // undefined for a duplicate, a part that is not the last, or a response whose request has already ended.
     request?.onReply({ kind: "payload", payload });
   }
 

@@ -12,6 +12,8 @@ export function countStrong({ operations, machines, sometimes }: World): void {
       const forwarded = telemetry.count("replicaAnswers", id, "mint", "ok");
       sometimes.note("an operation was forwarded to its proposer", forwarded);
     }
+    const sharers = telemetry.count("sharedRoundRequests", "mint");
+    sometimes.note("single requests shared a forward", sharers);
     sometimes.note("a strong write was deduplicated", telemetry.count("knownWrites"));
     for (const op of ["read", "write"]) {
       sometimes.note(

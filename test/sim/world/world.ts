@@ -317,7 +317,8 @@ export class World {
 function isRepeatable({ leg, request }: Message): boolean {
   if (leg !== "request") return true;
   const { kind } = decodeRequest(request).request;
-  return !["forward", "forward-many", "write", "write-many", "accept", "vote-many"].includes(kind);
+  if (kind.startsWith("forward")) return false;
+  return !["write", "write-many", "accept", "vote-many"].includes(kind);
 }
 
 function bucketOf(scenario: Scenario): Partial<BucketProperties> {

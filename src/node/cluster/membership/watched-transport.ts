@@ -52,9 +52,16 @@ export class WatchedTransport implements Omit<Transport, "close" | "open"> {
     const detector = members.get(to)?.detector;
     if (detector === undefined || request.isLongPoll === true) return transport.send(to, request);
     const id = detector.recordSent(clock.now(), request.waitsFor);
+    const { onPart } = request;
     transport.send(to, {
       deadline: request.deadline,
       encode: request.encode,
+      onPart:
+        onPart &&
+        ((payload) => {
+          detector.recordPart(clock.now());
+          return onPart(payload);
+        }),
       onReply(reply) {
         if (reply.kind === "payload") detector.recordResponse(id, clock.now());
         else if (reply.kind === "not-sent") detector.recordNotSent(id);

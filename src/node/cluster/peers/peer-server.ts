@@ -17,7 +17,7 @@ import { spanNameOf, type Span } from "../../../ports/tracing.ts";
 import { mayCrossGenerations } from "./generation-check.ts";
 import type { Envelope } from "../../../core/messages/envelope.ts";
 
-/** A request that is being served. Its handler calls `respond` exactly once, at once or later. */
+/** A request that is being served. Its handler calls `respond` at once or later: exactly once, or for each part of a stream. */
 export interface Call<R> {
   /** What the sender said about itself in the handshake. */
   readonly sender: NodeInfo | undefined;

@@ -5,6 +5,7 @@ import {
   type ReplicaResponse,
   type OnGroupResponse,
   type OnResponse,
+  type OnResponseAt,
   type Refusal,
 } from "../../../core/response.ts";
 import type { GroupWrite, TimestampQuery } from "../../../core/messages/key-group.ts";
@@ -40,6 +41,7 @@ import { responseOf } from "../request-peer.ts";
 import type { Membership } from "../membership/membership.ts";
 import { isKnownTo } from "../../../core/releases/features.ts";
 import { envelopeOf } from "../../../core/messages/envelope.ts";
+import { fromParts } from "./streamed-response.ts";
 
 export interface RemoteReplicaModules {
   readonly clock: Clock;
@@ -47,6 +49,9 @@ export interface RemoteReplicaModules {
   readonly membership: Membership;
   readonly running: Pick<RunningOperations, "drainedRemovals">;
 }
+
+/** @returns whether more parts are expected */
+type OnPart<Q extends PeerRequest> = (part: ReplicaResponse<ResponseTo<Q["kind"]>>) => boolean;
 
 /** Rejections of a write that are transient, so that a repair shortly afterwards can succeed. */
 const TRANSIENT_REFUSALS: ReadonlySet<Refusal> = new Set<Refusal>(["not-sent", "overloaded"]);
@@ -184,6 +189,26 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     );
   }
 
+  sequenceStreamed(
+    requests: readonly SequencerRequest[],
+    deadline: Instant,
+    onResponse: OnResponseAt<SequencerResponse>,
+  ): void {
+    // Release 0.10.0 responds to a group only when all of its writes have ended, so it gets them one by one.
+    if (!isKnownTo(this.#modules.membership.nodeInfoOf(this.#node), "streamed-forwards")) {
+      return requests.forEach((request, at) =>
+        this.sequence(request, deadline, (response) => onResponse(response, at)),
+      );
+    }
+    const onPart = fromParts<SequencerResponse>(requests, (response, at) => {
+      this.#noteShutdown(response);
+      onResponse(response, at);
+    });
+    const translated = requests.map((request) => this.#onPeerClock(request));
+    const request = { kind: "forward-streamed", requests: translated } as const;
+    this.#sendIfMet(request, deadline, onPart, undefined, onPart);
+  }
+
   /** Release 0.9.0 takes the steps of transactions one at a time, and as JSON. */
   #needsJson(request: SequencerRequest | undefined): boolean {
     if (request?.step === undefined) return false;
@@ -206,7 +231,8 @@ export class RemoteReplica implements PeerHandler, Sequencer {
    * the client has written since. Other writes already have a timestamp or a ballot, and lose when they are late.
    */
   #peerDeadlineOf({ kind }: PeerRequest, deadline: Instant): number | undefined {
-    if (kind !== "forward" && kind !== "forward-many") return undefined;
+    if (kind !== "forward" && kind !== "forward-many" && kind !== "forward-streamed")
+      return undefined;
     const { membership } = this.#modules;
     if (!isKnownTo(membership.nodeInfoOf(this.#node), "forward-deadlines")) return undefined;
     return membership.estimatePeerClock(this.#node, deadline);
@@ -227,14 +253,18 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     this.#sendIfMet({ kind: "vote-many", requests }, deadline, reportingMisses, span);
   }
 
-  /** Tells the membership if the sequencer is shutting down, so that the next writes go to another one. */
   #watchingForShutdown<T>(onResponse: OnResponse<T>): OnResponse<T> {
     return (response) => {
-      if (response.kind === "refused" && response.reason === "stopping") {
-        this.#modules.membership.onPeerStopping(this.#node);
-      }
+      this.#noteShutdown(response);
       onResponse(response);
     };
+  }
+
+  /** Tells the membership if the sequencer is shutting down, so that the next writes go to another one. */
+  #noteShutdown(response: ReplicaResponse<unknown>): void {
+    if (response.kind === "refused" && response.reason === "stopping") {
+      this.#modules.membership.onPeerStopping(this.#node);
+    }
   }
 
   /** Joins or polls the wait queue of a `strong` key, in which clients wait for a distributed lock (`kv lock`). */
@@ -296,17 +326,20 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     deadline: Instant,
     onResponse: OnResponse<ResponseTo<Q["kind"]>>,
     span?: Span,
+    onPart?: OnPart<Q>,
   ): void {
     const hasMet = this.#modules.membership.isAtLeast(this.#node, "met");
-    if (hasMet) this.#send(request, deadline, onResponse, span);
+    if (hasMet) this.#send(request, deadline, onResponse, span, onPart);
     else onResponse({ kind: "refused", reason: "not-sent" });
   }
 
+  /** @param onPart gets the parts of a streamed response. `onResponse` then gets only a failure to receive them. */
   #send<Q extends PeerRequest>(
     request: Q,
     deadline: Instant,
     onResponse: OnResponse<ResponseTo<Q["kind"]>>,
     span?: Span,
+    onPart?: OnPart<Q>,
   ): void {
     const { clock, clusterConfig, membership, running } = this.#modules;
     const remainingMs = deadline - clock.now();
@@ -327,7 +360,11 @@ export class RemoteReplica implements PeerHandler, Sequencer {
       waitsFor: waitsFor?.(request),
       isLongPoll,
       encode: (writer) => encodeRequest(writer, envelope, request),
-      onReply: (reply) => onResponse(responseOf(reply, request)),
+      onPart: onPart && ((payload) => onPart(responseOf({ kind: "payload", payload }, request))),
+      onReply(reply) {
+        if (onPart === undefined || reply.kind !== "payload")
+          onResponse(responseOf(reply, request));
+      },
     });
   }
 }

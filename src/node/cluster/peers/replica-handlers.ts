@@ -8,6 +8,7 @@ import type { PeerHandler } from "../../../ports/peer-handler.ts";
 import type { Sequencer } from "../../../ports/sequencer.ts";
 import type { FutureTimestamps } from "../membership/future-timestamps.ts";
 import { decodableBy, type Call, type RequestHandlers } from "./peer-server.ts";
+import { inParts } from "./streamed-response.ts";
 
 interface ReplicaHandlersModules {
   readonly clusterConfig: () => ClusterConfig;
@@ -85,6 +86,8 @@ export function replicaHandlers({
     },
     "forward-many": ({ requests }, call) =>
       sequencer.sequenceMany(requests, call.deadline, groupResponder(call), call.span),
+    "forward-streamed": ({ requests }, { deadline, respond }) =>
+      sequencer.sequenceStreamed(requests, deadline, inParts(respond)),
   } satisfies Partial<RequestHandlers>;
 }
 

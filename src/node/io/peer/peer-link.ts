@@ -328,6 +328,7 @@ export class PeerLink {
   }
 
   #receive(correlation: number, payload: Uint8Array): void {
+    if (this.#inFlight.get(correlation)?.onPart?.(payload) === true) return;
     const request = this.#takeInFlight(correlation);
     const hasOnlyLongPolls = this.#inFlight.size === this.#longPolls;
     if (hasOnlyLongPolls) this.#silentSince = undefined;

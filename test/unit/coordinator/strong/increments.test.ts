@@ -78,9 +78,9 @@ describe("an increment (N=3)", () => {
     const { version } = await cluster.run(n1.increment(key));
     const ifMatch = { condition: { ifMatch: [etagOf(version)] } };
     // The first increment is unconditional, and makes the ETag of the other two stale.
-    const outcomes = [0, 1, 2].map((i) =>
-      n1.increment(key, {}, i === 0 ? { timeoutMs: 500 } : ifMatch),
-    );
+    const first = n1.increment(key, {}, { timeoutMs: 500 });
+    await cluster.time.advance(0);
+    const outcomes = [first, n1.increment(key, {}, ifMatch), n1.increment(key, {}, ifMatch)];
     expect(await cluster.run(incrementOutcomes(outcomes))).toEqual([
       2,
       "condition-unmet",

@@ -342,3 +342,18 @@ describe("FailureDetector", () => {
     expect(detector.status(now + 5_000 + MIN_MS + 1)).toBe("silent");
   });
 });
+
+test("the parts of a streamed response keep a peer from being silent, and end a silence", () => {
+  const detector = new FailureDetector(OPTIONS);
+  const statusAt = (now: number): PeerStatus => {
+    detector.evaluate(now);
+    return detector.status(now);
+  };
+  detector.recordSent(0, "key");
+  detector.recordPart(500);
+  detector.recordFastCommit(500);
+  expect(statusAt(500 + MAX_MS)).toBe("prompt");
+  expect(statusAt(501 + MAX_MS)).toBe("silent");
+  detector.recordPart(502 + MAX_MS);
+  expect(statusAt(503 + MAX_MS)).toBe("prompt");
+});

@@ -189,8 +189,11 @@ const forward: fc.Arbitrary<PeerRequest & { kind: "forward" }> = fc
     return { kind: "forward", forward: { ...rest, identity, content } };
   });
 const forwardMany: fc.Arbitrary<PeerRequest> = fc
-  .array(forward, { minLength: 1, maxLength: 3 })
-  .map((all) => ({ kind: "forward-many", requests: all.map((it) => it.forward) }));
+  .tuple(
+    fc.constantFrom("forward-many" as const, "forward-streamed" as const),
+    fc.array(forward, { minLength: 1, maxLength: 3 }),
+  )
+  .map(([kind, all]) => ({ kind, requests: all.map((it) => it.forward) }));
 const log: fc.Arbitrary<PeerRequest> = fc
   .record({
     bucket: bucketName,
@@ -333,6 +336,7 @@ export function plain({ envelope: header, request }: Message): unknown {
         request.writes.map(({ key, record }) => [hex(key), hex(record.bytes)]),
       ];
     case "forward-many":
+    case "forward-streamed":
       return request.requests.map((it) =>
         plain({ envelope: header, request: { kind: "forward", forward: it } }),
       );

@@ -153,6 +153,7 @@ function setUp(replica: Partial<PeerHandler & Sequencer> = {}) {
           onResponse,
         );
       },
+      sequenceStreamed: () => undefined,
       sequence(request, deadline, onResponse) {
         calls.push(["forward", request.key, deadline, request.identity.writeId]);
         replica.sequence?.(request, deadline, onResponse);
@@ -319,6 +320,7 @@ describe("a valid request from a peer", () => {
       document: undefined,
       forward: "write-1",
       "forward-many": "write-1",
+      "forward-streamed": undefined,
       "vote-many": undefined,
       turn: "write-1",
       list: 7,
