@@ -230,6 +230,10 @@ async function syncLogs(database: string): Promise<void> {
       // LevelDB deletes a log only after its contents are in an fsynced table.
       if (await exists(path)) throw error;
     });
-    await file?.datasync().finally(() => file.close());
+    try {
+      await file?.datasync();
+    } finally {
+      await file?.close();
+    }
   }
 }
