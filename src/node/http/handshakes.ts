@@ -43,6 +43,8 @@ export function untilReadable(
   const end = (): void => {
     clearTimeout(timer);
     socket.off("readable", end).off("close", end);
+    // The end of the stream counts as readable too.
+    if (socket.readableLength === 0) socket.destroy();
     resolve(!socket.destroyed);
   };
   socket.on("readable", end).on("close", end);

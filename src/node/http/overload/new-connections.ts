@@ -121,7 +121,9 @@ export class NewConnections {
     if (this.#detector.isOverloaded) this.#usualDemand = 0;
     else if (!isBacklog) this.#usualDemand += (demand - this.#usualDemand) / 4;
     const isBurst = this.#usualDemand < BUSY_DEMAND && this.delayMs(now) < BURST_MS_MAX;
-    if (isBacklog && growth > 0 && !isBurst) this.#detector.count("lost", growth);
+    // Otherwise the connections wait only for their clients, as those of a pool that connects in advance do.
+    const isBehind = this.#ready.length > 0 || demand >= BUSY_DEMAND;
+    if (isBacklog && isBehind && growth > 0 && !isBurst) this.#detector.count("lost", growth);
   }
 
   #shed({ reset }: NewConnection): void {

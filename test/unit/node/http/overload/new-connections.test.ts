@@ -74,11 +74,14 @@ test("a handshake takes its turn only once the client has asked for it", () => {
   expect([node.endTurn(), node.endTurn(), node.endTurn()]).toEqual([["1"], ["3"], []]);
 });
 
-test("a few connections that stay silent on a busy node are not reset", () => {
-  const node = steppedShedder();
+test.each([
+  { perSecond: 1, demand: 1 },
+  { perSecond: 100, demand: 0.1 },
+])("connections that stay silent are not reset: %o", ({ demand, perSecond }) => {
+  const node = steppedShedder(() => demand);
   const events: string[] = [];
   for (let ms = 0; ms < 10_000; ms += 100) {
-    if (ms % 1_000 === 0) node.connect(1, []);
+    if (ms % 1_000 === 0) node.connect(perSecond, []);
     events.push(...node.endTurn(100));
   }
   expect(events).toEqual([]);
