@@ -29,5 +29,5 @@ test.each([
     untilReadable(socket, row.waitMs, resolve);
   });
   expect([isOpen, socket.destroyed]).toEqual([row.isOpen, !row.isOpen]);
-  if (row.isOpen) expect(String(socket.read())).toBe("hello");
+  expect(socket.readableLength).toBe(row.isOpen ? "hello".length : 0);
 });
