@@ -512,6 +512,7 @@ export class HttpApi {
       untilHello: (resolve) => untilReadable(socket, this.#options.clientHeadersTimeoutMs, resolve),
       begin,
       reset,
+      close: () => void socket.destroy(),
     });
   }
 
@@ -613,7 +614,7 @@ export class HttpApi {
     // truncate what a slow client has not read yet.
     const closed = this.#listener.close();
     const workersDrained = this.#modules.workers?.drain();
-    this.#shedder.resetQueuedConnections();
+    this.#shedder.closeQueuedConnections();
     this.#handshakes?.end();
     for (const [socket, newest] of this.#connections) {
       // A worker's connection stays open, because the worker may still have requests to relay.

@@ -151,8 +151,8 @@ export class LoadShedder {
     this.#detector.count("lost");
   }
 
-  resetQueuedConnections(): void {
-    this.#connections.resetAll();
+  closeQueuedConnections(): void {
+    this.#connections.closeAll();
   }
 
   #countRefusal(kind: RequestKind | "connection"): void {

@@ -1,13 +1,14 @@
 import type { Instant } from "../../../ports/clock.ts";
 import type { OverloadDetector } from "./overload-detector.ts";
 
-/** A TLS connection that the process has accepted. It either begins or is reset, unless its client closes it first. */
+/** A TLS connection that the process has accepted. It either begins, is reset in overload, or is closed. */
 export interface NewConnection {
   readonly address: string | undefined;
   /** Calls `resolve` when the client has asked for the handshake, or with false if the connection has closed instead. */
   readonly untilHello: (resolve: (isOpen: boolean) => void) => void;
   readonly begin: () => void;
   readonly reset: () => void;
+  readonly close: () => void;
 }
 
 type Queued = NewConnection & { readonly since: Instant };
@@ -107,8 +108,8 @@ export class NewConnections {
     this.#ready = this.#ready.filter((queued) => this.#queue.has(queued));
   }
 
-  resetAll(): void {
-    for (const { reset } of this.#queue) reset();
+  closeAll(): void {
+    for (const { close } of this.#queue) close();
     this.#queue.clear();
     this.#ready = [];
   }

@@ -99,7 +99,13 @@ export class ModelNode {
   connect(address: string): Promise<boolean> {
     return new Promise((resolve) => {
       const [begin, reset] = [() => resolve(true), () => resolve(false)];
-      this.shedder.queueHandshake({ address, begin, reset, untilHello: (hello) => hello(true) });
+      this.shedder.queueHandshake({
+        address,
+        begin,
+        reset,
+        close: reset,
+        untilHello: (hello) => hello(true),
+      });
     });
   }
 

@@ -40,6 +40,7 @@ function steppedShedder(cpuDemand = () => 1) {
           untilHello: (resolve) => (hellos ? void hellos.push(resolve) : resolve(true)),
           begin: record(`${nth}`),
           reset: record("reset"),
+          close: record("close"),
         });
     },
     /** @returns what has happened since the previous turn */
