@@ -19,7 +19,8 @@ const FIFO_MS_MAX = 100;
 const QUEUED_FEW = 16;
 /** The callers of queued connections give up unseen. So if the queue still grows after this long, its growth counts as lost. */
 const BURST_MS_MAX = 5_000;
-/** A queue that forms at this CPU demand gets no such time. It is no burst, but callers whose connections are all in use. */
+/** A queue this long gets no such time if it has formed at `BUSY_DEMAND`. Its callers have all their connections in use. */
+const FLOOD_MIN = 512;
 const BUSY_DEMAND = 0.6;
 /** The handshakes that an overloaded process may begin. More would make nearly all calls time out. */
 const PACED = { perRequest: 0.02, perUpdate: 1, perUpdateWithSpareTime: 8 };
@@ -121,7 +122,8 @@ export class NewConnections {
     // In overload, the queue grows with the allowance.
     if (this.#detector.isOverloaded) this.#usualDemand = 0;
     else if (!isBacklog) this.#usualDemand += (demand - this.#usualDemand) / 4;
-    const isBurst = this.#usualDemand < BUSY_DEMAND && this.delayMs(now) < BURST_MS_MAX;
+    const isFlood = this.#usualDemand >= BUSY_DEMAND && this.#queue.size >= FLOOD_MIN;
+    const isBurst = !isFlood && this.delayMs(now) < BURST_MS_MAX;
     // Otherwise the connections wait only for their clients, as those of a pool that connects in advance do.
     const isBehind = this.#ready.length > 0 || demand >= BUSY_DEMAND;
     if (isBacklog && isBehind && growth > 0 && !isBurst) this.#detector.count("lost", growth);

@@ -89,11 +89,12 @@ test.each([
 });
 
 test.each([
-  { arrivingMs: 4_500, wasBusy: false, isReset: false },
-  { arrivingMs: 6_000, wasBusy: false, isReset: true },
-  { arrivingMs: 800, wasBusy: true, isReset: false },
-  { arrivingMs: 1_500, wasBusy: true, isReset: true },
-])("handshakes arrive too fast: %o", ({ arrivingMs, isReset, wasBusy }) => {
+  { arrivingMs: 4_500, perUpdate: 100, wasBusy: false, isReset: false },
+  { arrivingMs: 6_000, perUpdate: 100, wasBusy: false, isReset: true },
+  { arrivingMs: 800, perUpdate: 100, wasBusy: true, isReset: false },
+  { arrivingMs: 1_500, perUpdate: 100, wasBusy: true, isReset: true },
+  { arrivingMs: 1_500, perUpdate: 50, wasBusy: true, isReset: false },
+])("handshakes arrive too fast: %o", ({ arrivingMs, isReset, perUpdate, wasBusy }) => {
   let demand = wasBusy ? 0.8 : 0.2;
   const node = steppedShedder(() => demand);
   // An idle shedder takes no readings.
@@ -104,12 +105,12 @@ test.each([
   demand = 1;
   const events: string[] = [];
   for (let ms = 0; ms < 25_000; ms += 100) {
-    if (ms < arrivingMs) node.connect(20);
+    if (ms < arrivingMs) node.connect(perUpdate);
     events.push(...node.endTurn(100));
-    for (let turn = 0; turn < 4; turn++) events.push(...node.endTurn());
+    for (let turn = 0; turn < 24; turn++) events.push(...node.endTurn());
   }
   expect(events.includes("reset")).toBe(isReset);
-  expect(events).toHaveLength(arrivingMs / 5);
+  expect(events).toHaveLength((perUpdate * arrivingMs) / 100);
 });
 
 test("a busy node in overload spends little on a flood of TLS handshakes, but lets each probe in", async () => {
