@@ -36,18 +36,25 @@ async function main(): Promise<void> {
   const builds = [{ name: "this build", main: kvMain(undefined) }, ...released];
   const rows: (readonly Result[])[] = [];
   for (const condition of conditions) {
+    // The first runs with HAProxy are up to a third slower whichever build they have, probably because its buffers take
+    // gigabytes of fresh memory.
+    const rehearsals = condition.proxy === "haproxy" ? builds.toReversed() : [];
+    for (const build of rehearsals)
+      await run(condition, { ...build, name: `${build.name}, not counted` }, seconds);
     const row: Result[] = [];
-    for (const build of builds) {
-      const setup = await setUp(condition, build.main, (stop) => stops.push(stop));
-      const result = await runCondition(condition, setup, seconds);
-      await stopAll();
-      row.push(result);
-      const kinds = [...result.failures].map(([kind, count]) => `; ${kind}: ${count}`).join("");
-      console.error(`${condition.name}, ${build.name}: ${resultText(result)}${kinds}`);
-    }
+    for (const build of builds) row.push(await run(condition, build, seconds));
     rows.push(row);
   }
   report(conditions, builds, rows);
+}
+
+async function run(condition: Condition, build: Build, seconds: number): Promise<Result> {
+  const setup = await setUp(condition, build.main, (stop) => stops.push(stop));
+  const result = await runCondition(condition, setup, seconds);
+  await stopAll();
+  const kinds = [...result.failures].map(([kind, count]) => `; ${kind}: ${count}`).join("");
+  console.error(`${condition.name}, ${build.name}: ${resultText(result)}${kinds}`);
+  return result;
 }
 
 function report(
