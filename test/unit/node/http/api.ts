@@ -103,7 +103,7 @@ export function startApi(overrides: {
   return openUntilTestEnds(
     {
       address: { host: "127.0.0.1", port: 0 },
-      clientConnectionsMax: 10,
+      clientConnectionsMax: 1_000,
       clientBytesMax: 256 * 1024 * 1024,
       clientHeadersTimeoutMs: 10_000,
       clientRequestTimeoutMs: 60_000,
