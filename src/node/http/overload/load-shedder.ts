@@ -27,8 +27,11 @@ const LANES = {
 export type RequestKind = keyof typeof LANES;
 
 const UPDATE_MS = 100;
-/** A connection is read again only after its response, so this also limits how many requests the next turn parses. */
-const REFUSALS_PER_TURN = 64;
+/**
+ * A connection is read again only after its response, so this also limits how many requests the next turn parses. It must
+ * be far above the connections accepted per turn: a caller that waits for its refusal opens another, which costs more.
+ */
+const REFUSALS_PER_TURN = 256;
 /** The CPU demand from which the process has no time to spare. */
 const SATURATED_DEMAND = 0.9;
 /** A queue with a shorter delay is no backlog. */

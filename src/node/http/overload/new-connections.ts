@@ -19,7 +19,7 @@ const FIFO_MS_MAX = 100;
 const QUEUED_FEW = 16;
 /** The callers of queued connections give up unseen. So if the queue still grows after this long, its growth counts as lost. */
 const BURST_MS_MAX = 5_000;
-/** A queue this long gets no such time if it has formed at `BUSY_DEMAND`. Its callers have all their connections in use. */
+/** If the CPU demand was already `BUSY_DEMAND`, a queue this long is a surge and not a burst, so its growth counts at once. */
 const FLOOD_MIN = 512;
 const BUSY_DEMAND = 0.6;
 /** The handshakes that an overloaded process may begin. More would make nearly all calls time out. */

@@ -53,10 +53,10 @@ function steppedShedder(cpuDemand = () => 1) {
   };
 }
 
-test("a turn sends 64 refusals", () => {
+test("a turn sends 256 refusals", () => {
   const node = steppedShedder();
-  node.refuse(100);
-  expect([node.endTurn().length, node.endTurn().length]).toEqual([64, 36]);
+  node.refuse(300);
+  expect([node.endTurn().length, node.endTurn().length]).toEqual([256, 44]);
 });
 
 test("one handshake begins per turn: in order, and the newest first once the queue stands", () => {
