@@ -21,8 +21,8 @@ import {
 
 const CALLS_IN_FLIGHT = 256;
 const TURN_SECONDS = 1.5;
-/** With the 10,000 that store its keys, in each of two buckets: a node reaches its full speed after about 100,000 writes. */
-const WARM_UP_WRITES = 40_000;
+/** Per bucket, of which a cluster has two. It reaches its full speed after about 300,000 batched writes. */
+const WARM_UP_WRITES = { batched: 150_000, single: 40_000, transactions: 10_000 } as const;
 const QUICK_TURN_SECONDS = 0.2;
 /** On two cores, three new nodes need about this long under load to compile their code. */
 const NODE_WARM_UP_SECONDS = 20;
@@ -82,9 +82,10 @@ async function withTls(lineup: Lineup, { rounds, quick }: ReleaseOptions): Promi
     await lineup.gateway(NAMES.gateway, etcd),
   ];
   progress("TLS: warming up");
-  const writes = quick ? 0 : WARM_UP_WRITES;
-  await warmUp(clients, { writes, connections: CALLS_IN_FLIGHT });
-  await warmUp(singles, { writes, connections: CONNECTIONS });
+  if (!quick) {
+    await warmUp(clients, { writes: WARM_UP_WRITES.batched, connections: CALLS_IN_FLIGHT });
+    await warmUp(singles, { writes: WARM_UP_WRITES.single, connections: CONNECTIONS });
+  }
   const seconds = quick ? QUICK_TURN_SECONDS : TURN_SECONDS;
   const mixByMix = async (
     contenders: readonly Driven[],
@@ -111,7 +112,8 @@ async function withTls(lineup: Lineup, { rounds, quick }: ReleaseOptions): Promi
     await lineup.requests(NAMES.transaction, nodes, "transaction"),
     lineup.grpc(NAMES.txn, etcd, grpc.urls, "Txn"),
   ];
-  await warmUp(transactions, { writes: writes / 4, connections: CALLS_IN_FLIGHT });
+  const writes = quick ? 0 : WARM_UP_WRITES.transactions;
+  await warmUp(transactions, { writes, connections: CALLS_IN_FLIGHT });
   return { ...series, tlsTransactions: await mixByMix(transactions, [PUT], CALLS_IN_FLIGHT) };
 }
 
@@ -242,7 +244,8 @@ async function againstPrevious(
     return measure(contenders, { ...schedule, rounds: rounds * roundsFactor });
   };
   if (!parts.includes("previous")) return { lone: await inRounds(LONE) };
-  await warmUp(contenders, { writes: quick ? 0 : WARM_UP_WRITES, connections: CALLS_IN_FLIGHT });
+  const writes = quick ? 0 : WARM_UP_WRITES.batched;
+  await warmUp(contenders, { writes, connections: CALLS_IN_FLIGHT });
   return { batched: await inRounds(BATCHED), lone: await inRounds(LONE) };
 }
 
