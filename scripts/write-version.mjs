@@ -14,7 +14,9 @@ const PLACES = [
   ["docker-compose.yml", "image: quorate:%\n"],
   ["deploy/compose/logs.yml", "image: quorate-log-shipper:%\n"],
   ["docs/operate/kubernetes.md", "REGISTRY/quorate:%"],
-  ["docs/operate/upgrade.md", "quorate:% member"],
+  ["docs/operate/install.md", "ready  %   "],
+  ["docs/operate/monitoring.md", "ready        %   "],
+  ["docs/operate/upgrade.md", "quorate:% member", "      %   -", "Release % is final"],
   ["docs/reference/client.md", "quorate-%.tgz", "quorate-client-%.tgz"],
 ];
 const ANY_VERSION = String.raw`\d+\.\d+\.\d+(?:-[\w.-]+)?`;
