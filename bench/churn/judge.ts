@@ -22,8 +22,22 @@ export const FIGURES: readonly Figure[] = [
   },
 ];
 
+/** The generator does the same work throughout, so this changes only with the speed of the machine. It is not judged. */
+const CONTROL: Figure = {
+  title: "CPU time of the load generator per write, µs",
+  of: (samples) => (1e6 * meanOf(samples, "generatorCpuSeconds")) / meanOf(samples, "writes"),
+};
+
+interface Comparison {
+  readonly title: string;
+  readonly middle: number;
+  readonly end: number;
+  readonly ratio: number;
+}
+
 export interface Verdict {
-  readonly figures: readonly { title: string; middle: number; end: number; ratio: number }[];
+  readonly figures: readonly Comparison[];
+  readonly control: Comparison;
   /** Empty if the run has passed. */
   readonly failures: readonly string[];
 }
@@ -37,10 +51,11 @@ export function judge(
       const share = atSeconds / (60 * options.minutes);
       return share > from && share <= to;
     });
-  const figures = FIGURES.map(({ of, title }) => {
+  const compare = ({ of, title }: Figure): Comparison => {
     const [middle, end] = [of(within(WINDOWS.middle)), of(within(WINDOWS.end))];
     return { title, middle, end, ratio: end / middle };
-  });
+  };
+  const figures = FIGURES.map(compare);
   const failures = figures.flatMap(({ ratio, title }) => {
     if (Number.isNaN(ratio)) return `${title}: too few samples`;
     return ratio > RATIO_MAX ? `${title}: grew ${ratio.toFixed(2)} times` : [];
@@ -49,7 +64,7 @@ export function judge(
   // An earlier release is judged by its figures alone, because it may never rebuild its filter.
   if (options.commit === undefined && filterRebuilds < REBUILDS_MIN)
     failures.push(`a key filter was rebuilt only ${filterRebuilds} times`);
-  return { figures, failures };
+  return { figures, control: compare(CONTROL), failures };
 }
 
 function meanOf(samples: readonly ChurnSample[], field: keyof ChurnSample): number {

@@ -27,8 +27,8 @@ async function savedRuns({ minutes, out }: ChurnOptions): Promise<readonly Churn
 try {
   const options = parseOptions(process.argv.slice(2));
   const result = await churn(options);
-  const { failures, figures } = judge(result);
-  const rows = figures.map(({ end, middle, ratio, title }) => [
+  const { control, failures, figures } = judge(result);
+  const rows = [...figures, control].map(({ end, middle, ratio, title }) => [
     title,
     middle.toFixed(0),
     end.toFixed(0),

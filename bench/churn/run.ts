@@ -29,6 +29,8 @@ export interface ChurnSample {
   readonly writes: number;
   /** Of all nodes, since the previous sample. */
   readonly cpuSeconds: number;
+  /** Of the load generator, likewise. */
+  readonly generatorCpuSeconds: number;
   /** Averages of the nodes. */
   readonly diskBytes: number;
   readonly memoryBytes: number;
@@ -98,7 +100,11 @@ async function sampleRun(
 ): Promise<readonly ChurnSample[]> {
   const nodes = Object.values(cluster.nodes);
   const pids = nodes.map(({ pid }) => pid);
-  const totalsNow = () => ({ writes: load.writes, cpuSeconds: usageOf(pids).cpuSeconds });
+  const totalsNow = () => {
+    const { system, user } = process.cpuUsage();
+    const generatorCpuSeconds = (system + user) / 1e6;
+    return { writes: load.writes, cpuSeconds: usageOf(pids).cpuSeconds, generatorCpuSeconds };
+  };
   const mean = (values: readonly number[]): number => values.reduce((a, b) => a + b) / nodes.length;
   const samples: ChurnSample[] = [];
   const begun = performance.now();
@@ -115,6 +121,7 @@ async function sampleRun(
       atSeconds,
       writes: totals.writes - before.writes,
       cpuSeconds: totals.cpuSeconds - before.cpuSeconds,
+      generatorCpuSeconds: totals.generatorCpuSeconds - before.generatorCpuSeconds,
       diskBytes: mean(await Promise.all(nodes.map(({ data }) => databaseBytesOf(data)))),
       memoryBytes: mean(pids.map(anonymousBytesOf)),
     };

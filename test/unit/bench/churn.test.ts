@@ -3,7 +3,14 @@ import { judge } from "../../../bench/churn/judge.ts";
 import { parseOptions } from "../../../bench/churn/options.ts";
 import type { ChurnSample } from "../../../bench/churn/run.ts";
 
-const FLAT = { writes: 1e4, cpuSeconds: 1, diskBytes: 1e8, memoryBytes: 1e8, rows: 1e6 };
+const FLAT = {
+  writes: 1e4,
+  cpuSeconds: 1,
+  generatorCpuSeconds: 1,
+  diskBytes: 1e8,
+  memoryBytes: 1e8,
+  rows: 1e6,
+};
 
 function failuresOf(
   atMinute: (minute: number) => Partial<ChurnSample>,
@@ -30,6 +37,12 @@ test.each(["rows", "diskBytes", "memoryBytes", "cpuSeconds"])(
     ]);
   },
 );
+
+test("the load generator's CPU time neither fails a run nor excuses the nodes'", () => {
+  expect(failuresOf((minute) => ({ generatorCpuSeconds: minute }))).toEqual([]);
+  const slowing = (minute: number) => ({ cpuSeconds: minute, generatorCpuSeconds: minute });
+  expect(failuresOf(slowing)).toHaveLength(1);
+});
 
 test("a failed call, a missing figure and too few rebuilds of the key filter each fail a run", () => {
   expect(failuresOf(() => ({}), { failed: 1 })).toEqual(["1 calls failed: timeout"]);
