@@ -14,6 +14,12 @@ export interface StorageWrite {
   readonly replacedBytes?: number | undefined;
 }
 
+/**
+ * The value of an entry whose key says everything, as in an index. It is not empty, because classic-level 3.0.0 leaks
+ * 32 bytes of memory for each empty value. Readers must ignore it: releases up to 0.10.0 wrote empty ones.
+ */
+export const PLACEHOLDER_VALUE: Uint8Array = Uint8Array.of(0);
+
 export function sizeOfBatch(writes: readonly StorageWrite[]): number {
   return writes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
 }

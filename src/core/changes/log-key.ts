@@ -9,7 +9,7 @@ import { parseRecordKey, type RecordKey } from "../record-key.ts";
  * this replica stored them, for change feeds. The index lists the records that have a TTL by their time of expiry.
  *
  *     'c' | bucket | 0x00 | number, 6 bytes big-endian      the value is the key that changed, and a CRC-32
- *     'e' | milliseconds since 1970, 6 bytes | record key   the value is empty
+ *     'e' | milliseconds since 1970, 6 bytes | record key   the value is ignored
  */
 const KIND_CHANGE = 0x63;
 const KIND_EXPIRY = 0x65;

@@ -22,7 +22,7 @@ interface Range {
 }
 
 /**
- * A key's entry in the slot index. It has no value, so only creating or removing a key changes the index:
+ * A key's entry in the slot index. Its value is ignored, so only creating or removing a key changes the index:
  *
  *     'i' | partition, 2 | bucket | partitionSegments, or 0x00 | slot, 2 | key
  */

@@ -1,11 +1,10 @@
-import { EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import { slotOf, type MerkleTree } from "../../../core/merkle/merkle-tree.ts";
 import { indexKey, indexRange } from "../../../core/merkle/slot-index.ts";
 import type { RecordKey } from "../../../core/record-key.ts";
 import type { BaseModules } from "../../../ports/base-modules.ts";
 import type { Instant } from "../../../ports/clock.ts";
-import type { ScanRange, StorageWrite } from "../../../ports/storage.ts";
+import { PLACEHOLDER_VALUE, type ScanRange, type StorageWrite } from "../../../ports/storage.ts";
 import type { ClientLoad } from "../../background/client-load.ts";
 import { Pacer } from "../../background/pacer.ts";
 import { CHECKPOINT_EVERY_MS } from "../resumable-scan.ts";
@@ -195,5 +194,5 @@ export class TreeBuilder extends Worker {
 }
 
 function indexEntryOf(key: RecordKey): StorageWrite {
-  return { key: indexKey(key, slotOf(key)), value: EMPTY_BYTES };
+  return { key: indexKey(key, slotOf(key)), value: PLACEHOLDER_VALUE };
 }

@@ -4,7 +4,7 @@ import {
   expiryKey,
   parseExpiryKey,
 } from "../../../core/changes/log-key.ts";
-import { latin1Text, EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
+import { latin1Text } from "../../../core/encoding/bytes.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import { timestampOfMs } from "../../../core/hlc.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
@@ -13,7 +13,11 @@ import { decodeMetadataRecord } from "../../../core/version/metadata-record.ts";
 import { expiryTimesOf } from "../../../core/version/record.ts";
 import { isExpired } from "../../../core/version/version.ts";
 import type { Clock } from "../../../ports/clock.ts";
-import type { MetadataStorage, StorageWrite } from "../../../ports/storage.ts";
+import {
+  PLACEHOLDER_VALUE,
+  type MetadataStorage,
+  type StorageWrite,
+} from "../../../ports/storage.ts";
 import { metadataPages } from "../metadata-pages.ts";
 import type { ChangeLog } from "../store/change-log.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
@@ -136,7 +140,7 @@ export class Expiries {
         const reported = found.filter(({ expiresAt }) => expiresAt <= loggedUpToMs);
         const writes = found.map(({ key, expiresAt }) => ({
           key: expiryKey(expiresAt, key),
-          value: EMPTY_BYTES,
+          value: PLACEHOLDER_VALUE,
         }));
         const loggedAgain = reported.map(({ key }) => key);
         if (writes.length > 0) await commits.put({ kind: "expiry", expired: loggedAgain, writes });

@@ -1,7 +1,7 @@
 import { assert } from "../../../core/assert.ts";
 import { changeKey, changeValue, expiryKey, mirroredName } from "../../../core/changes/log-key.ts";
 import { LogMarks, type LogMark } from "../../../core/changes/log-marks.ts";
-import { latin1Text, EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
+import { latin1Text } from "../../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../../core/hlc.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
@@ -15,7 +15,7 @@ import {
 } from "../../../core/record-key.ts";
 import { expiryTimesOf, type KvRecord } from "../../../core/version/record.ts";
 import type { Clock } from "../../../ports/clock.ts";
-import type { Storage, StorageWrite } from "../../../ports/storage.ts";
+import { PLACEHOLDER_VALUE, type Storage, type StorageWrite } from "../../../ports/storage.ts";
 import type { KeyCommit } from "./key-commit.ts";
 import { damagedEntry, decodeMeta, encodeMeta, metaKey } from "./meta.ts";
 import { bucketWatermark, type Mirror, type MirrorConfig } from "../../../core/mirror/mirror.ts";
@@ -402,7 +402,7 @@ export class ChangeLog {
     }
     if (!isLogged || !isVisibleChange) return;
     for (const expiresAt of times) {
-      writes.push({ key: expiryKey(expiresAt, key), value: EMPTY_BYTES, replacedBytes: 0 });
+      writes.push({ key: expiryKey(expiresAt, key), value: PLACEHOLDER_VALUE, replacedBytes: 0 });
       this.#earliestExpiryMs.staged = Math.min(this.#earliestExpiryMs.staged, expiresAt);
     }
   }

@@ -1,14 +1,14 @@
-import { allocateBytes, EMPTY_BYTES } from "../../../../core/encoding/bytes.ts";
+import { allocateBytes } from "../../../../core/encoding/bytes.ts";
 import { parseRecordKey, type RecordKey } from "../../../../core/record-key.ts";
 import { versionWithTtl, type KvRecord } from "../../../../core/version/record.ts";
 import { kindOfLease } from "../../../../core/version/strong/lease.ts";
-import type { Storage, StorageWrite } from "../../../../ports/storage.ts";
+import { PLACEHOLDER_VALUE, type Storage, type StorageWrite } from "../../../../ports/storage.ts";
 
 const PAGE_KEYS = 128;
 
 /**
  * Lists the keys whose records need background work, so that a restarted node finds them without reading all records.
- * An entry is `kind | record key` with an empty value. It may be stale: deleting a range of records leaves it behind.
+ * An entry is `kind | record key`, with an ignored value. It may be stale: deleting a range of records leaves it behind.
  */
 class KeyIndex {
   readonly includes: (record: KvRecord | undefined) => boolean;
@@ -21,7 +21,7 @@ class KeyIndex {
 
   /** The write that makes the key's entry match its record. */
   writeOf(key: RecordKey, record: KvRecord | undefined): StorageWrite {
-    const value = this.includes(record) ? EMPTY_BYTES : undefined;
+    const value = this.includes(record) ? PLACEHOLDER_VALUE : undefined;
     const entry = allocateBytes(1 + key.length);
     entry[0] = this.#kind;
     entry.set(key, 1);

@@ -1,4 +1,3 @@
-import { EMPTY_BYTES } from "../../../../core/encoding/bytes.ts";
 import type { BucketName } from "../../../../core/ids.ts";
 import { slotOf, type MerkleTree } from "../../../../core/merkle/merkle-tree.ts";
 import { NO_HASH, recordHash } from "../../../../core/merkle/record-hash.ts";
@@ -9,7 +8,7 @@ import {
   type RecordKey,
 } from "../../../../core/record-key.ts";
 import type { KvRecord } from "../../../../core/version/record.ts";
-import type { Storage, StorageWrite } from "../../../../ports/storage.ts";
+import { PLACEHOLDER_VALUE, type Storage, type StorageWrite } from "../../../../ports/storage.ts";
 import { Forest, type TreeUpdate } from "./partition-trees.ts";
 import { checkpointDueAt, checkpointWrite, journalWrite, loadForest } from "./tree-journal.ts";
 
@@ -183,7 +182,10 @@ export class TreeStore {
     }
     // Only a key that is created or removed changes the index.
     if (isIndexed && addedKeys !== 0) {
-      writes.push({ key: indexKey(key, slot), value: addedKeys > 0 ? EMPTY_BYTES : undefined });
+      writes.push({
+        key: indexKey(key, slot),
+        value: addedKeys > 0 ? PLACEHOLDER_VALUE : undefined,
+      });
     }
     if (tree.isOverfull) this.#onBuildNeeded();
   }
