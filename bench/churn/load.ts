@@ -7,7 +7,7 @@ import type { ChurnOptions } from "./options.ts";
 export const BUCKETS = { plain: "plain", withFeed: "with-feed" } as const;
 const VALUE_BYTES = 100;
 const TICK_MS = 20;
-/** The distinct errors that are kept for the report. */
+/** The first errors are kept for the report. */
 const ERRORS_MAX = 5;
 
 /**
@@ -17,7 +17,7 @@ const ERRORS_MAX = 5;
 export class ChurnLoad {
   writes = 0;
   failed = 0;
-  readonly errors = new Set<string>();
+  readonly errors: string[] = [];
   readonly #options: ChurnOptions;
   readonly #client: KvClient;
   readonly #calls = new Set<Promise<void>>();
@@ -56,7 +56,8 @@ export class ChurnLoad {
         () => void (this.writes += 1),
         (error: unknown) => {
           this.failed += 1;
-          if (this.errors.size < ERRORS_MAX) this.errors.add(messageOf(error));
+          if (this.errors.length < ERRORS_MAX)
+            this.errors.push(`${new Date().toISOString()} ${messageOf(error)}`);
         },
       )
       .finally(() => this.#calls.delete(tracked));

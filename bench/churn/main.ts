@@ -9,9 +9,9 @@ import { htmlPage, paragraph, table } from "../../src/test-bench/report/markup.t
 import { machineText } from "../machine.ts";
 import { save } from "../report/save.ts";
 import { markdownTable } from "../report/table.ts";
-import { chartOf, labelOf } from "./chart.ts";
+import { chartOf } from "./chart.ts";
 import { judge, RATIO_MAX } from "./judge.ts";
-import { parseOptions, type ChurnOptions } from "./options.ts";
+import { labelOf, parseOptions, type ChurnOptions } from "./options.ts";
 import { churn, type Churn } from "./run.ts";
 
 const HEAD = ["figure", "middle", "end", "ratio"];
@@ -35,7 +35,7 @@ try {
     ratio.toFixed(2),
   ]);
   const lines = [
-    `${labelOf(result)}, ${options.minutes} minutes at ${options.rate} new keys/s: ${result.failed} calls failed; each key filter was rebuilt at least ${result.filterRebuilds} times`,
+    `${labelOf(options)}, ${options.minutes} minutes at ${options.rate} new keys/s: ${result.failed} calls failed; each key filter was rebuilt at least ${result.filterRebuilds} times`,
     ...failures.map((failure) => `FAILED: ${failure}`),
     ...(failures.length === 0 ? [`passed: no figure grew more than ${RATIO_MAX} times`] : []),
   ];
@@ -44,7 +44,7 @@ try {
     table(HEAD, rows),
     chartOf([result]),
   ]);
-  const saved = await save(options.out, `churn-${labelOf(result)}`, { results: result, page });
+  const saved = await save(options.out, `churn-${labelOf(options)}`, { results: result, page });
   await writeFile(join(options.out, "churn.svg"), chartOf(await savedRuns(options)));
   console.log(markdownTable(HEAD.map((head, at) => [head, ...rows.map((row) => row[at] ?? "")])));
   console.log([...lines, `${saved}, churn.svg`].join("\n"));

@@ -43,3 +43,7 @@ export function parseOptions(args: readonly string[]): ChurnOptions {
     out: values.out,
   };
 }
+
+export function labelOf({ commit, mode }: ChurnOptions): string {
+  return commit === undefined ? mode : `${mode}-${commit.replace(/\W/g, "-")}`;
+}

@@ -1,5 +1,5 @@
 import { execFile } from "node:child_process";
-import { mkdir, mkdtemp, readdir, rm } from "node:fs/promises";
+import { mkdir, mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -14,7 +14,7 @@ import { thisMachine, type Machine } from "../machine.ts";
 import { anonymousBytesOf, usageOf } from "../processes.ts";
 import { ROOT } from "../root.ts";
 import { BUCKETS, ChurnLoad } from "./load.ts";
-import type { ChurnOptions } from "./options.ts";
+import { labelOf, type ChurnOptions } from "./options.ts";
 import { buildProgram } from "./program.ts";
 
 const SAMPLES = 240;
@@ -62,10 +62,11 @@ export async function churn(options: ChurnOptions): Promise<Churn> {
 
   const load = new ChurnLoad(options, client);
   const [samples] = await Promise.all([sampleRun(options, cluster, load), load.run()]);
+  await saveLogs(cluster, options);
   const rebuilds = Object.values(cluster.nodes).map(
     (node) => node.log().split("the key filter was full").length - 1,
   );
-  const outcome = { failed: load.failed, errors: [...load.errors] };
+  const outcome = { failed: load.failed, errors: load.errors };
   return {
     format: 1,
     machine,
@@ -91,6 +92,13 @@ async function startNodes(options: ChurnOptions, teardown: Teardown): Promise<Cl
   const asKv = { execArgv: KV_FLAGS, nodeEnv: () => ({ MALLOC_ARENA_MAX: "2" }) };
   const { cluster } = await launch({ nodes: 3, main: () => main, nodeOptions, ...asKv }, teardown);
   return cluster;
+}
+
+/** A run is too long to repeat only to learn why it has failed. */
+async function saveLogs({ nodes }: Cluster, options: ChurnOptions): Promise<void> {
+  await mkdir(options.out, { recursive: true });
+  for (const [id, node] of Object.entries(nodes))
+    await writeFile(join(options.out, `churn-${labelOf(options)}-${id}.log`), node.log());
 }
 
 async function sampleRun(

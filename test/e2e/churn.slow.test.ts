@@ -16,5 +16,6 @@ test("a short churn run builds its program, fails no call, counts rows and draws
   expect(String(stdout)).toMatch(/load generator per write, µs +\| [1-9]/);
   const { samples } = JSON.parse(await readFile(join(out, "churn-lww.json"), "utf8")) as Churn;
   expect(samples.some(({ rows = 0 }) => rows > 0)).toBe(true);
+  expect(await readFile(join(out, "churn-lww-n3.log"), "utf8")).toContain('"level"');
   expect(await readFile(join(out, "churn.svg"), "utf8")).toContain("Disk per node");
 });
