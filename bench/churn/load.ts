@@ -7,7 +7,7 @@ import type { ChurnOptions } from "./options.ts";
 export const BUCKETS = { plain: "plain", withFeed: "with-feed" } as const;
 const VALUE_BYTES = 100;
 const TICK_MS = 20;
-/** The first errors are kept for the report. */
+/** How many errors the report shows. */
 const ERRORS_MAX = 5;
 
 /**

@@ -29,7 +29,7 @@ export interface ChurnSample {
   readonly writes: number;
   /** Of all nodes, since the previous sample. */
   readonly cpuSeconds: number;
-  /** Of the load generator, likewise. */
+  /** Of the load generator, since the previous sample. */
   readonly generatorCpuSeconds: number;
   /** Averages of the nodes. */
   readonly diskBytes: number;

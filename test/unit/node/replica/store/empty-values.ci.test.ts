@@ -6,7 +6,7 @@ import { add, openStrong, transact } from "../../../coordinator/transactions/sup
 /** The first bytes of the keys of the expiry, slot, lease and intent indexes. */
 const INDEXES = ["e", "i", "l", "t"];
 
-test("a node writes no empty value, for each of which LevelDB's binding would leak memory", async () => {
+test("client writes and their index rows store no empty value, which would leak memory in LevelDB's binding", async () => {
   using batch = vi.spyOn(SimulatedStorage.prototype, "batch");
   const cluster = await openStrong();
   const node = cluster.node(1);
