@@ -1,5 +1,6 @@
 import type { Server } from "node:http";
 import { Socket } from "node:net";
+import process from "node:process";
 import type { Duplex } from "node:stream";
 
 /**
@@ -33,21 +34,37 @@ export class Handshakes {
   }
 }
 
-/** Resolves when the first bytes have arrived, and leaves them unread. A connection that stays silent for `waitMs` is closed. */
-export function untilReadable(
+/**
+ * Reports when the first bytes have arrived, which it leaves unread, and when the connection has closed. It closes one that
+ * stays silent for `waitMs`, or that its client has half-closed and so cannot finish a handshake.
+ *
+ * @returns a function that ends the watch, and calls `then` once the socket can have another reader
+ */
+export function watchHello(
   socket: Socket,
   waitMs: number,
-  resolve: (isOpen: boolean) => void,
-): void {
+  report: (event: "hello" | "closed") => void,
+): (then: () => void) => void {
   const timer = setTimeout(() => socket.destroy(), waitMs);
-  const end = (): void => {
+  let seenBytes = 0;
+  const onReadable = (): void => {
+    // The end of the stream counts as readable too. While bytes are unread, it causes no other event.
+    if (socket.readableLength === seenBytes) return void socket.destroy();
+    const isFirst = seenBytes === 0;
+    seenBytes = socket.readableLength;
     clearTimeout(timer);
-    socket.off("readable", end).off("close", end);
-    // The end of the stream counts as readable too.
-    if (socket.readableLength === 0) socket.destroy();
-    resolve(!socket.destroyed);
+    if (isFirst) report("hello");
   };
-  socket.on("readable", end).on("close", end);
+  const onClose = (): void => {
+    clearTimeout(timer);
+    report("closed");
+  };
+  socket.on("readable", onReadable).on("close", onClose);
+  return (then) => {
+    socket.off("readable", onReadable).off("close", onClose);
+    // The stream notices this only on the next tick. Until then, a new listener would not be told of the unread bytes.
+    process.nextTick(then);
+  };
 }
 
 function clientOf({ remoteAddress, remotePort }: Socket): string {

@@ -20,7 +20,7 @@ import { connectionEventOf, readDirectly } from "./direct/direct-connection.ts";
 import type { BufferedRequest } from "./direct/buffered-request.ts";
 import type { HttpResponder } from "./response/http-responder.ts";
 import { Exchange } from "./exchange.ts";
-import { Handshakes, untilReadable } from "./handshakes.ts";
+import { Handshakes, watchHello } from "./handshakes.ts";
 import { HttpDates } from "./response/http-dates.ts";
 import type { Authenticator } from "./access/user-index.ts";
 import { OriginGuard, type OriginGuardOptions } from "./access/origin-guard.ts";
@@ -507,10 +507,13 @@ export class HttpApi {
       this.#server.emit("connection", socket);
     };
     if (this.#modules.certificates === undefined || this.#allowPlaintext) return begin();
+    let endWatch = (then: () => void): void => then();
     this.#shedder.queueHandshake({
       address: socket.remoteAddress,
-      untilHello: (resolve) => untilReadable(socket, this.#options.clientHeadersTimeoutMs, resolve),
-      begin,
+      watch: (report) => {
+        endWatch = watchHello(socket, this.#options.clientHeadersTimeoutMs, report);
+      },
+      begin: () => endWatch(begin),
       reset,
       close: () => void socket.destroy(),
     });

@@ -4,8 +4,8 @@ import type { OverloadDetector } from "./overload-detector.ts";
 /** A TLS connection that the process has accepted. It either begins, is reset in overload, or is closed. */
 export interface NewConnection {
   readonly address: string | undefined;
-  /** Calls `resolve` when the client has asked for the handshake, or with false if the connection has closed instead. */
-  readonly untilHello: (resolve: (isOpen: boolean) => void) => void;
+  /** Reports that the client has asked for the handshake, or has gone. It reports nothing once the connection begins. */
+  readonly watch: (report: (event: "hello" | "closed") => void) => void;
   readonly begin: () => void;
   readonly reset: () => void;
   readonly close: () => void;
@@ -17,10 +17,8 @@ type Queued = NewConnection & { readonly since: Instant };
 const FIFO_MS_MAX = 100;
 /** Fewer connections are no backlog: some clients connect long before they need to. It is also the limit in overload. */
 const QUEUED_FEW = 16;
-/** The callers of queued connections give up unseen. So if the queue still grows after this long, its growth counts as lost. */
+/** Some clients go on connecting after their caller has given up. So if the queue still grows after this long, its growth counts as lost. */
 const BURST_MS_MAX = 5_000;
-/** If the CPU demand was already `BUSY_DEMAND`, a queue this long is a surge and not a burst, so its growth counts at once. */
-const FLOOD_MIN = 512;
 const BUSY_DEMAND = 0.6;
 /** The handshakes that an overloaded process may begin. More would make nearly all calls time out. */
 const PACED = { perRequest: 0.02, perUpdate: 1, perUpdateWithSpareTime: 8 };
@@ -36,14 +34,15 @@ export class NewConnections {
   readonly #onShed: () => void;
   /** Oldest first. */
   readonly #queue = new Set<Queued>();
-  /** Those whose clients have asked for the handshake. If others began, the work would come later, and all at once. */
+  /**
+   * Those whose clients have asked for the handshake. If others began, the work would come later, and all at once. One that
+   * has closed stays here until the next update.
+   */
   #ready: Queued[] = [];
   /** The connections per host since the last update, plus half of the count before. */
   readonly #byAddress = new Map<string | undefined, number>();
   #budget = 0;
   #queuedAtUpdate = 0;
-  /** A moving average of the CPU demand, from before the backlog. */
-  #usualDemand = 0;
 
   constructor(detector: OverloadDetector, onShed: () => void) {
     this.#detector = detector;
@@ -70,11 +69,16 @@ export class NewConnections {
     if (isFull) return this.#shed(connection);
     const queued = { ...connection, since };
     this.#queue.add(queued);
-    connection.untilHello((isOpen) => {
-      if (!isOpen) this.#queue.delete(queued);
+    let hasAsked = false;
+    connection.watch((event) => {
       if (!this.#queue.has(queued)) return;
-      this.#ready.push(queued);
-      onReady();
+      if (event === "hello") {
+        hasAsked = true;
+        this.#ready.push(queued);
+        return onReady();
+      }
+      this.#queue.delete(queued);
+      if (hasAsked) this.#detector.count("lost");
     });
   }
 
@@ -83,10 +87,9 @@ export class NewConnections {
     const { isOverloaded } = this.#detector;
     this.#earn(finishedRequests * PACED.perRequest);
     if (isOverloaded && this.#budget < 1) return false;
-    const next = this.delayMs(now) > FIFO_MS_MAX ? this.#ready.pop() : this.#ready.shift();
+    const next = this.#takeNext(now);
     if (next === undefined) return false;
     if (isOverloaded) this.#budget -= 1;
-    this.#queue.delete(next);
     next.begin();
     return true;
   }
@@ -115,15 +118,19 @@ export class NewConnections {
     this.#ready = [];
   }
 
+  #takeNext(now: Instant): Queued | undefined {
+    const isNewestFirst = this.delayMs(now) > FIFO_MS_MAX;
+    for (;;) {
+      const next = isNewestFirst ? this.#ready.pop() : this.#ready.shift();
+      if (next === undefined || this.#queue.delete(next)) return next;
+    }
+  }
+
   #countGrowth(demand: number, now: Instant): void {
     const growth = this.#queue.size - this.#queuedAtUpdate;
     this.#queuedAtUpdate = this.#queue.size;
     const isBacklog = this.#queue.size >= QUEUED_FEW;
-    // In overload, the queue grows with the allowance.
-    if (this.#detector.isOverloaded) this.#usualDemand = 0;
-    else if (!isBacklog) this.#usualDemand += (demand - this.#usualDemand) / 4;
-    const isFlood = this.#usualDemand >= BUSY_DEMAND && this.#queue.size >= FLOOD_MIN;
-    const isBurst = !isFlood && this.delayMs(now) < BURST_MS_MAX;
+    const isBurst = this.delayMs(now) < BURST_MS_MAX;
     // Otherwise the connections wait only for their clients, as those of a pool that connects in advance do.
     const isBehind = this.#ready.length > 0 || demand >= BUSY_DEMAND;
     if (isBacklog && isBehind && growth > 0 && !isBurst) this.#detector.count("lost", growth);

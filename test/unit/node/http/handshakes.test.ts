@@ -1,33 +1,54 @@
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
-import { untilReadable } from "../../../../src/node/http/handshakes.ts";
+import { watchHello } from "../../../../src/node/http/handshakes.ts";
 
 const HOUR_MS = 3_600_000;
 
-test.each([
-  {
-    client: "sends",
-    act: (socket: Socket) => socket.write("hello"),
-    waitMs: HOUR_MS,
-    isOpen: true,
-  },
-  { client: "closes", act: (socket: Socket) => socket.end(), waitMs: HOUR_MS, isOpen: false },
-  { client: "stays silent", act: () => {}, waitMs: 10, isOpen: false },
-])("a new connection is open only if its first bytes arrive: the client $client", async (row) => {
+async function watchedConnection(waitMs = HOUR_MS) {
   const server = createServer({ pauseOnConnect: true }).listen(0, "127.0.0.1");
   await once(server, "listening");
   const client = connect((server.address() as AddressInfo).port, "127.0.0.1");
+  const [socket] = (await once(server, "connection")) as [Socket];
+  socket.on("error", () => {});
   onTestFinished(() => {
     client.destroy();
+    socket.destroy();
     server.close();
   });
-  const [socket] = (await once(server, "connection")) as [Socket];
-  onTestFinished(() => void socket.destroy());
-  row.act(client);
-  const isOpen = await new Promise((resolve) => {
-    untilReadable(socket, row.waitMs, resolve);
+  const reports = new EventEmitter();
+  const endWatch = watchHello(socket, waitMs, (event) => reports.emit("report", event));
+  const next = async (): Promise<unknown> => (await once(reports, "report"))[0];
+  return { client, endWatch, next, socket };
+}
+
+test("a hello in two parts stays unread, and the next reader is told of it", async () => {
+  const { client, endWatch, next, socket } = await watchedConnection();
+  client.write("hel");
+  expect(await next()).toBe("hello");
+  client.write("lo");
+  await expect.poll(() => socket.readableLength, { timeout: 60_000 }).toBe("hello".length);
+  const bytes = await new Promise((resolve) => {
+    endWatch(() => socket.once("readable", () => resolve(socket.read())));
   });
-  expect([isOpen, socket.destroyed]).toEqual([row.isOpen, !row.isOpen]);
-  expect(socket.readableLength).toBe(row.isOpen ? "hello".length : 0);
+  expect([String(bytes), socket.destroyed]).toEqual(["hello", false]);
+});
+
+test.each([
+  { how: "closes", hasSent: false, act: (client: Socket) => client.end() },
+  { how: "closes", hasSent: true, act: (client: Socket) => client.end() },
+  { how: "resets", hasSent: true, act: (client: Socket) => client.resetAndDestroy() },
+])("a client that $how is reported, hello sent: $hasSent", async ({ act, hasSent }) => {
+  const { client, next, socket } = await watchedConnection();
+  if (hasSent) {
+    client.write("hello");
+    await next();
+  }
+  act(client);
+  expect([await next(), socket.destroyed]).toEqual(["closed", true]);
+});
+
+test("a connection that stays silent is closed", async () => {
+  const { next, socket } = await watchedConnection(10);
+  expect([await next(), socket.destroyed]).toEqual(["closed", true]);
 });

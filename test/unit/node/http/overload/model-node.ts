@@ -104,7 +104,7 @@ export class ModelNode {
         begin,
         reset,
         close: reset,
-        untilHello: (hello) => hello(true),
+        watch: (report) => report("hello"),
       });
     });
   }

@@ -3,6 +3,8 @@ import { LoadShedder } from "../../../../../src/node/http/overload/load-shedder.
 import { RecordingTelemetry } from "../../../../../src/simulation/adapters/recording-telemetry.ts";
 import { ModelNode } from "./model-node.ts";
 
+type Report = (event: "hello" | "closed") => void;
+
 /** A shedder whose turns and updates the test runs. */
 function steppedShedder(cpuDemand = () => 1) {
   let now = 0;
@@ -32,12 +34,12 @@ function steppedShedder(cpuDemand = () => 1) {
     refuse(count: number): void {
       for (let nth = 0; nth < count; nth++) shedder.refuse("write", record("429"));
     },
-    /** @param hellos receives a function per connection that sends its hello; by default that has arrived */
-    connect(count: number, hellos?: ((isOpen: boolean) => void)[]): void {
+    /** @param clients receives a function per connection that acts for its client; by default the hello has arrived */
+    connect(count: number, clients?: Report[]): void {
       for (let nth = 0; nth < count; nth++)
         shedder.queueHandshake({
           address: "service",
-          untilHello: (resolve) => (hellos ? void hellos.push(resolve) : resolve(true)),
+          watch: (report) => (clients ? void clients.push(report) : report("hello")),
           begin: record(`${nth}`),
           reset: record("reset"),
           close: record("close"),
@@ -68,11 +70,36 @@ test("one handshake begins per turn: in order, and the newest first once the que
 
 test("a handshake takes its turn only once the client has asked for it", () => {
   const node = steppedShedder();
-  const hellos: ((isOpen: boolean) => void)[] = [];
-  node.connect(4, hellos);
+  const clients: Report[] = [];
+  node.connect(4, clients);
   expect(node.endTurn()).toEqual([]);
-  for (const [nth, hello] of hellos.entries()) if (nth > 0) hello(nth !== 2);
+  for (const [nth, report] of clients.entries())
+    if (nth > 0) report(nth === 2 ? "closed" : "hello");
   expect([node.endTurn(), node.endTurn(), node.endTurn()]).toEqual([["1"], ["3"], []]);
+});
+
+test("no handshake begins for a client that has given up", () => {
+  const node = steppedShedder();
+  const clients: Report[] = [];
+  node.connect(3, clients);
+  for (const report of clients) report("hello");
+  clients[0]?.("closed");
+  expect([node.endTurn(), node.endTurn(), node.endTurn()]).toEqual([["1"], ["2"], []]);
+});
+
+test.each([
+  { hasAsked: true, waitedMs: 1_000, isReset: true },
+  { hasAsked: true, waitedMs: 500, isReset: false },
+  { hasAsked: false, waitedMs: 1_000, isReset: false },
+])("half of the queued clients give up: %o", ({ hasAsked, isReset, waitedMs }) => {
+  const node = steppedShedder();
+  const clients: Report[] = [];
+  node.connect(50, clients);
+  node.connect(50);
+  if (hasAsked) for (const report of clients) report("hello");
+  node.endTurn(waitedMs);
+  for (const report of clients) report("closed");
+  expect(node.endTurn(100).includes("reset")).toBe(isReset);
 });
 
 test.each([
@@ -89,28 +116,19 @@ test.each([
 });
 
 test.each([
-  { arrivingMs: 4_500, perUpdate: 100, wasBusy: false, isReset: false },
-  { arrivingMs: 6_000, perUpdate: 100, wasBusy: false, isReset: true },
-  { arrivingMs: 800, perUpdate: 100, wasBusy: true, isReset: false },
-  { arrivingMs: 1_500, perUpdate: 100, wasBusy: true, isReset: true },
-  { arrivingMs: 1_500, perUpdate: 50, wasBusy: true, isReset: false },
-])("handshakes arrive too fast: %o", ({ arrivingMs, isReset, perUpdate, wasBusy }) => {
-  let demand = wasBusy ? 0.8 : 0.2;
-  const node = steppedShedder(() => demand);
-  // An idle shedder takes no readings.
-  const hellos: ((isOpen: boolean) => void)[] = [];
-  node.connect(1, hellos);
-  for (let ms = 0; ms < 1_000; ms += 100) node.endTurn(100);
-  hellos[0]?.(false);
-  demand = 1;
+  { arrivingMs: 4_500, isReset: false },
+  { arrivingMs: 6_000, isReset: true },
+])("a busy node gets more handshakes than it can begin, and the clients wait: %o", (row) => {
+  const { arrivingMs, isReset } = row;
+  const node = steppedShedder();
   const events: string[] = [];
   for (let ms = 0; ms < 25_000; ms += 100) {
-    if (ms < arrivingMs) node.connect(perUpdate);
+    if (ms < arrivingMs) node.connect(100);
     events.push(...node.endTurn(100));
     for (let turn = 0; turn < 24; turn++) events.push(...node.endTurn());
   }
   expect(events.includes("reset")).toBe(isReset);
-  expect(events).toHaveLength((perUpdate * arrivingMs) / 100);
+  expect(events).toHaveLength(arrivingMs);
 });
 
 test("a busy node in overload spends little on a flood of TLS handshakes, but lets each probe in", async () => {
