@@ -144,7 +144,7 @@ export class LoadShedder {
   /** Decides when the TLS handshake of a new connection begins. */
   queueHandshake(connection: NewConnection): void {
     if (this.#options.loadShedding === "off") return connection.begin();
-    const now = this.#modules.clock.now();
+    const now = (): Instant => this.#modules.clock.now();
     this.#connections.queue(connection, now, () => this.#endTurnSoon());
     if (this.#timer === undefined) this.#startUpdates();
   }
@@ -275,8 +275,7 @@ export class LoadShedder {
     const delayMs = Math.max(...[this.#connections, ...lanes].map((one) => one.delayMs(now)));
     const hasWaitingFailed = this.#detectOverload(delayMs, now);
     const { isOverloaded } = this.#detector;
-    const demand = cpuDemand();
-    const isSaturated = demand >= SATURATED_DEMAND;
+    const isSaturated = cpuDemand() >= SATURATED_DEMAND;
     if (isOverloaded || (isSaturated && delayMs >= STANDING_MS))
       backlog?.note(isOverloaded ? "overloaded" : "saturated", now);
     const { requestTimeoutMaxMs } = this.#options;
@@ -287,7 +286,7 @@ export class LoadShedder {
       lane.update(isSaturated, now);
     }
     this.#connections.shedQueuedBefore(hasWaitingFailed ? now : now - requestTimeoutMaxMs);
-    this.#connections.update({ demand, isSaturated }, now);
+    this.#connections.update(isSaturated, now);
     telemetry.metrics.queuedRequests.with().set(lanes.reduce((sum, one) => sum + one.queued, 0));
     if (this.#connections.queued > 0) this.#endTurnSoon();
     // An idle node has no timer.

@@ -15,11 +15,10 @@ type Queued = NewConnection & { readonly since: Instant };
 
 /** Beyond this delay the newest connection goes first, because its client is the likeliest to still need it. */
 const FIFO_MS_MAX = 100;
-/** Fewer connections are no backlog: some clients connect long before they need to. It is also the limit in overload. */
+/** The length of the queue when an overload begins. */
 const QUEUED_FEW = 16;
 /** Some clients go on connecting after their caller has given up. So if the queue still grows after this long, its growth counts as lost. */
 const BURST_MS_MAX = 5_000;
-const BUSY_DEMAND = 0.6;
 /** The handshakes that an overloaded process may begin. More would make nearly all calls time out. */
 const PACED = { perRequest: 0.02, perUpdate: 1, perUpdateWithSpareTime: 8 };
 /** A host that opens no more connections than this between two updates, as a health probe does, is not paced. */
@@ -38,7 +37,7 @@ export class NewConnections {
    * Those whose clients have asked for the handshake. If others began, the work would come later, and all at once. One that
    * has closed stays here until the next update.
    */
-  #ready: Queued[] = [];
+  #ready: { readonly queued: Queued; readonly askedAt: Instant }[] = [];
   /** The connections per host since the last update, plus half of the count before. */
   readonly #byAddress = new Map<string | undefined, number>();
   #budget = 0;
@@ -53,13 +52,13 @@ export class NewConnections {
     return this.#queue.size;
   }
 
+  /** For how long the oldest hello has waited. The time that a slow client takes to send it is no backlog of this process. */
   delayMs(now: Instant): number {
-    const [oldest] = this.#queue.size < QUEUED_FEW ? this.#ready : this.#queue;
-    return now - (oldest?.since ?? now);
+    return now - (this.#ready[0]?.askedAt ?? now);
   }
 
   /** @param onReady it can begin now */
-  queue(connection: NewConnection, since: Instant, onReady: () => void): void {
+  queue(connection: NewConnection, now: () => Instant, onReady: () => void): void {
     const { allowance, isOverloaded } = this.#detector;
     const count = (this.#byAddress.get(connection.address) ?? 0) + 1;
     this.#byAddress.set(connection.address, count);
@@ -67,14 +66,14 @@ export class NewConnections {
     // A long queue would keep a caller that is busy with connecting from ever using its connections.
     const isFull = isOverloaded && this.#queue.size >= QUEUED_FEW * Math.sqrt(allowance);
     if (isFull) return this.#shed(connection);
-    const queued = { ...connection, since };
+    const queued = { ...connection, since: now() };
     this.#queue.add(queued);
     let hasAsked = false;
     connection.watch((event) => {
       if (!this.#queue.has(queued)) return;
       if (event === "hello") {
         hasAsked = true;
-        this.#ready.push(queued);
+        this.#ready.push({ queued, askedAt: now() });
         return onReady();
       }
       this.#queue.delete(queued);
@@ -94,9 +93,9 @@ export class NewConnections {
     return true;
   }
 
-  update(load: { readonly demand: number; readonly isSaturated: boolean }, now: Instant): void {
-    this.#countGrowth(load.demand, now);
-    this.#earn(load.isSaturated ? PACED.perUpdate : PACED.perUpdateWithSpareTime);
+  update(isSaturated: boolean, now: Instant): void {
+    this.#countGrowth(now);
+    this.#earn(isSaturated ? PACED.perUpdate : PACED.perUpdateWithSpareTime);
     for (const [address, count] of this.#byAddress) {
       if (count > RARE_MAX) this.#byAddress.set(address, count / 2);
       else this.#byAddress.delete(address);
@@ -109,7 +108,7 @@ export class NewConnections {
       this.#queue.delete(queued);
       this.#shed(queued);
     }
-    this.#ready = this.#ready.filter((queued) => this.#queue.has(queued));
+    this.#ready = this.#ready.filter(({ queued }) => this.#queue.has(queued));
   }
 
   closeAll(): void {
@@ -121,19 +120,15 @@ export class NewConnections {
   #takeNext(now: Instant): Queued | undefined {
     const isNewestFirst = this.delayMs(now) > FIFO_MS_MAX;
     for (;;) {
-      const next = isNewestFirst ? this.#ready.pop() : this.#ready.shift();
+      const next = (isNewestFirst ? this.#ready.pop() : this.#ready.shift())?.queued;
       if (next === undefined || this.#queue.delete(next)) return next;
     }
   }
 
-  #countGrowth(demand: number, now: Instant): void {
+  #countGrowth(now: Instant): void {
     const growth = this.#queue.size - this.#queuedAtUpdate;
     this.#queuedAtUpdate = this.#queue.size;
-    const isBacklog = this.#queue.size >= QUEUED_FEW;
-    const isBurst = this.delayMs(now) < BURST_MS_MAX;
-    // Otherwise the connections wait only for their clients, as those of a pool that connects in advance do.
-    const isBehind = this.#ready.length > 0 || demand >= BUSY_DEMAND;
-    if (isBacklog && isBehind && growth > 0 && !isBurst) this.#detector.count("lost", growth);
+    if (growth > 0 && this.delayMs(now) >= BURST_MS_MAX) this.#detector.count("lost", growth);
   }
 
   #shed({ reset }: NewConnection): void {

@@ -102,6 +102,16 @@ test.each([
   expect(node.endTurn(100).includes("reset")).toBe(isReset);
 });
 
+test("the time that a slow proxy takes to send its hellos is no backlog", () => {
+  const node = steppedShedder();
+  const clients: Report[] = [];
+  node.connect(100, clients);
+  node.endTurn(2_000);
+  for (const report of clients) report("hello");
+  for (const report of clients.slice(50)) report("closed");
+  expect(node.endTurn(100)).toEqual(["0"]);
+});
+
 test.each([
   { perSecond: 1, demand: 1 },
   { perSecond: 100, demand: 0.1 },
