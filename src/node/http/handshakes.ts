@@ -48,7 +48,7 @@ export function watchHello(
   const timer = setTimeout(() => socket.destroy(), waitMs);
   let seenBytes = 0;
   const onReadable = (): void => {
-    // The end of the stream counts as readable too. While bytes are unread, it causes no other event.
+    // An event without new bytes is the end of the stream. There is no `end` event while bytes are unread.
     if (socket.readableLength === seenBytes) return void socket.destroy();
     const isFirst = seenBytes === 0;
     seenBytes = socket.readableLength;

@@ -273,6 +273,7 @@ export class LoadShedder {
     const now = clock.now();
     const lanes = [...this.#lanes.values(), ...this.#hotLanes.values()];
     const delayMs = Math.max(...[this.#connections, ...lanes].map((one) => one.delayMs(now)));
+    this.#connections.countLost(now);
     const hasWaitingFailed = this.#detectOverload(delayMs, now);
     const { isOverloaded } = this.#detector;
     const isSaturated = cpuDemand() >= SATURATED_DEMAND;
@@ -286,7 +287,7 @@ export class LoadShedder {
       lane.update(isSaturated, now);
     }
     this.#connections.shedQueuedBefore(hasWaitingFailed ? now : now - requestTimeoutMaxMs);
-    this.#connections.update(isSaturated, now);
+    this.#connections.update(isSaturated);
     telemetry.metrics.queuedRequests.with().set(lanes.reduce((sum, one) => sum + one.queued, 0));
     if (this.#connections.queued > 0) this.#endTurnSoon();
     // An idle node has no timer.

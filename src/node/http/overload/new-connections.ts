@@ -41,7 +41,10 @@ export class NewConnections {
   /** The connections per host since the last update, plus half of the count before. */
   readonly #byAddress = new Map<string | undefined, number>();
   #budget = 0;
-  #queuedAtUpdate = 0;
+  /** Since the last update: the clients that gave up after their hello, minus the handshakes that began. */
+  #netLost = 0;
+  /** The queue's length at the last update, if it was older than `BURST_MS_MAX` then. */
+  #overdueAtUpdate: number | undefined;
 
   constructor(detector: OverloadDetector, onShed: () => void) {
     this.#detector = detector;
@@ -77,7 +80,7 @@ export class NewConnections {
         return onReady();
       }
       this.#queue.delete(queued);
-      if (hasAsked) this.#detector.count("lost");
+      if (hasAsked) this.#netLost += 1;
     });
   }
 
@@ -89,12 +92,21 @@ export class NewConnections {
     const next = this.#takeNext(now);
     if (next === undefined) return false;
     if (isOverloaded) this.#budget -= 1;
+    this.#netLost -= 1;
     next.begin();
     return true;
   }
 
-  update(isSaturated: boolean, now: Instant): void {
-    this.#countGrowth(now);
+  /** Tells the detector how many connections were lost since the last update. */
+  countLost(now: Instant): void {
+    const { size } = this.#queue;
+    const growth = size - (this.#overdueAtUpdate ?? size);
+    this.#detector.count("lost", Math.max(0, this.#netLost) + Math.max(0, growth));
+    this.#netLost = 0;
+    this.#overdueAtUpdate = this.delayMs(now) >= BURST_MS_MAX ? size : undefined;
+  }
+
+  update(isSaturated: boolean): void {
     this.#earn(isSaturated ? PACED.perUpdate : PACED.perUpdateWithSpareTime);
     for (const [address, count] of this.#byAddress) {
       if (count > RARE_MAX) this.#byAddress.set(address, count / 2);
@@ -123,12 +135,6 @@ export class NewConnections {
       const next = (isNewestFirst ? this.#ready.pop() : this.#ready.shift())?.queued;
       if (next === undefined || this.#queue.delete(next)) return next;
     }
-  }
-
-  #countGrowth(now: Instant): void {
-    const growth = this.#queue.size - this.#queuedAtUpdate;
-    this.#queuedAtUpdate = this.#queue.size;
-    if (growth > 0 && this.delayMs(now) >= BURST_MS_MAX) this.#detector.count("lost", growth);
   }
 
   #shed({ reset }: NewConnection): void {

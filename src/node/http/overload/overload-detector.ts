@@ -10,6 +10,7 @@ const DOUBLING_MS = 2_000;
 /**
  * - `served`: it has finished, and its caller is still there.
  * - `lost`: its caller has given up, it has timed out in the queue, or the node had no connection left for it.
+ *   `NewConnections` adds the requests that are lost before their TLS handshake.
  */
 type RequestEnd = "served" | "lost" | "refused";
 

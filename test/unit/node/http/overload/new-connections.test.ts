@@ -102,6 +102,21 @@ test.each([
   expect(node.endTurn(100).includes("reset")).toBe(isReset);
 });
 
+test.each([
+  { pauseMs: 1_200, givingUp: 1 },
+  { pauseMs: 6_000, givingUp: 0 },
+])("queued handshakes that make progress are not reset: %o", ({ givingUp, pauseMs }) => {
+  const node = steppedShedder();
+  const clients: Report[] = [];
+  node.connect(100, clients);
+  for (const report of clients) report("hello");
+  const events = node.endTurn(pauseMs);
+  for (const report of clients.slice(0, givingUp)) report("closed");
+  for (let turn = 0; turn < 100; turn++) events.push(...node.endTurn(turn % 10 === 9 ? 100 : 0));
+  expect(events).not.toContain("reset");
+  expect(events).toHaveLength(100 - givingUp);
+});
+
 test("the time that a slow proxy takes to send its hellos is no backlog", () => {
   const node = steppedShedder();
   const clients: Report[] = [];
