@@ -15,9 +15,12 @@ type Queued = NewConnection & { readonly since: Instant };
 
 /** Beyond this delay the newest connection goes first, because its client is the likeliest to still need it. */
 const FIFO_MS_MAX = 100;
-/** The length of the queue when an overload begins. */
+/** In overload, the limit of the queue and of the unspent budget. Both grow with the allowance. */
 const QUEUED_FEW = 16;
-/** Some clients go on connecting after their caller has given up. So if the queue still grows after this long, its growth counts as lost. */
+/**
+ * Some clients go on connecting after their caller has given up, so the node sees no close. If the queue still grows after
+ * this long, its growth therefore counts as lost.
+ */
 const BURST_MS_MAX = 5_000;
 /** The handshakes that an overloaded process may begin. More would make nearly all calls time out. */
 const PACED = { perRequest: 0.02, perUpdate: 1, perUpdateWithSpareTime: 8 };
@@ -34,8 +37,8 @@ export class NewConnections {
   /** Oldest first. */
   readonly #queue = new Set<Queued>();
   /**
-   * Those whose clients have asked for the handshake. If others began, the work would come later, and all at once. One that
-   * has closed stays here until the next update.
+   * The connections whose hello has arrived. Only these begin, because the work of the others would come later, and all at
+   * once. A closed connection stays in this list until the next update, but is no longer in `#queue`.
    */
   #ready: { readonly queued: Queued; readonly askedAt: Instant }[] = [];
   /** The connections per host since the last update, plus half of the count before. */
