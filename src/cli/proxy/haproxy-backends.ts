@@ -8,6 +8,9 @@ import {
   type UpstreamTls,
 } from "./settings.ts";
 
+/** The inner hop's status for a timeout. `retry-on` knows it, and no node sends it. */
+const TIMED_OUT = 425;
+
 /** The side that faces the nodes: health checks and retries. */
 export function haproxyBackends(settings: ProxySettings): string {
   const { longReadTimeoutMs } = settings;
@@ -16,6 +19,9 @@ export function haproxyBackends(settings: ProxySettings): string {
   const ready = (server: Server): string => `${socket(server)} track read/${server.name}`;
   const primaries = servers.filter(({ isBackup }) => !isBackup);
   const longTimeout = duration(longReadTimeoutMs);
+  const innerTimeout = `timeout server ${longTimeout}
+    http-request set-header X-Short-Timeout 1 unless { var(txn.patient) -m bool }
+    http-response deny deny_status 504 if { status ${TIMED_OUT} }`;
   return `# ---- reads -------------------------------------------------------------------------------------------
 # A read is also retried on another node after a 503 (starting, draining, partitioned from the other
 # replicas) or a 504 (partitioned, but not yet detected). The second response is final.
@@ -35,13 +41,14 @@ backend read from front
 #   public ─► write ─┬─ kv1.sock ─► try ─► kv1        first attempt
 #                    └─ kv2.sock ─► try ─► kv2        second attempt: KV-Attempt: 2
 #
-# If a node does not respond, "try" closes the connection without a response, and "write" retries. It also retries after
-# a 503, which proves that the write was not applied, and that another node may succeed: this one is isolated, starting
-# or draining, or its clock is unsafe. Any other response is final, including 429, 504 and 507.
+# If a node fails, "try" closes the connection without a response. If it does not respond within KV_READ_TIMEOUT, "try"
+# reports ${TIMED_OUT}: it keeps that time, because only it knows when the connection to the node was open. "write" retries in
+# both cases. It also retries after a 503, which proves that the write was not applied, and that another node may succeed:
+# this one is isolated, starting or draining, or its clock is unsafe. Any other response is final, including 429, 504 and 507.
 backend write from front
     balance roundrobin
-    retry-on conn-failure empty-response response-timeout 503
-    http-request set-timeout server ${longTimeout} if { var(txn.patient) -m bool }
+    retry-on conn-failure empty-response response-timeout ${TIMED_OUT} 503
+    ${innerTimeout}
     http-request disable-l7-retry if { var(txn.once) -m bool }
     ${CLOSED_REPLY}
     ${pool(servers, ready)}
@@ -49,16 +56,16 @@ backend write from front
 # While no node is ready, reads and writes go to any node, in the same way.
 backend any from front
     balance roundrobin
-    retry-on conn-failure empty-response response-timeout 503
-    http-request set-timeout server ${longTimeout} if { var(txn.patient) -m bool }
+    retry-on conn-failure empty-response response-timeout ${TIMED_OUT} 503
+    ${innerTimeout}
     http-request disable-l7-retry if { var(txn.once) -m bool }
     ${CLOSED_REPLY}
     ${pool(servers, socket)}
 
 backend any_read from front
     balance roundrobin
-    retry-on conn-failure empty-response response-timeout 503 504
-    http-request set-timeout server ${longTimeout} if { var(txn.patient) -m bool }
+    retry-on conn-failure empty-response response-timeout ${TIMED_OUT} 503 504
+    ${innerTimeout}
     ${CLOSED_REPLY}
     ${pool(servers, socket)}
 
@@ -96,14 +103,14 @@ function attemptCounter(servers: readonly Server[], settings: ProxySettings): st
   return `defaults inner
     mode http
     timeout connect 500ms
-    timeout server ${duration(longReadTimeoutMs + 1_000)} # "write" times out first
+    timeout server ${duration(longReadTimeoutMs + 1_000)} # "write" times out first, unless X-Short-Timeout is set
     timeout client 75s
     timeout http-keep-alive 75s
     option abortonclose
     option http-no-delay
     errorfile 502 /dev/null
     errorfile 503 /dev/null
-    errorfile 504 /dev/null
+    http-error status 504 content-type text/plain string timeout hdr X-Own timeout
 
 # An entry is needed from the first attempt until the second has begun. When the table is full, the oldest
 # entries are evicted.
@@ -117,6 +124,7 @@ frontend try from inner
     http-response sc-set-gpt0(0) 1 if { status 503 }
     http-request set-header KV-Attempt 2 if { sc0_http_req_cnt(tries) gt 1 } { sc0_get_gpt0(tries) eq 0 } !{ req.fhdr(KV-Attempt) -m reg ^0*([3-9]|[1-9][0-9]+)$ }
     http-request del-header X-Request-Tries
+    http-after-response set-status ${TIMED_OUT} if { res.hdr(X-Own) -m found }
     default_backend tried
 
 # If the connection cannot be opened, nothing was sent, so the request goes to another node unchanged. A retry by
@@ -126,6 +134,8 @@ backend tried from inner
     retries 1
     retry-on conn-failure
     option redispatch 1
+    http-request set-timeout server "$KV_READ_TIMEOUT" if { req.hdr(X-Short-Timeout) -m found }
+    http-request del-header X-Short-Timeout
     ${lines(servers, ({ name }, id) => `use-server ${name} if { so_id ${id} }`)}
     ${nodeServers(servers, settings)}`;
 }

@@ -114,6 +114,7 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
 
     # This id groups the attempts of one request.
     http-request set-header X-Request-Tries %[uuid()] if write
+    http-request del-header X-Short-Timeout
 
     # A batch or transaction that is large or has no write id gets one attempt, with the long timeout.
     http-request set-var(txn.once) bool(true) if large || batch !has_write_id || transaction !has_write_id

@@ -18,7 +18,7 @@ global
     ${connectionLines(settings).join("\n    ")}
     setenv KV_READ_TIMEOUT ${duration(readTimeoutMs)} # above the nodes' --request-timeout-ms, so that they respond first
     setenv KV_CLIENTS_MAX 1000
-    maxconn 2500 # client connections, plus one for each write or stream: two file descriptors each (ulimit -n)
+    maxconn 4000 # four times KV_CLIENTS_MAX, for inner and idle connections: two file descriptors each (ulimit -n)
     # For containers. HAProxy does not block on stdout: it drops a line that stdout cannot take immediately. To get
     # every line, name a syslog server here instead: log 127.0.0.1:514 len 8192 format raw local0
     log stdout format raw local0
@@ -29,6 +29,10 @@ global
     # 64 KiB of headers. A write fills up to six buffers, which use memory only as far as they are filled. The
     # worst case, with all connections writing the largest value, is 6 GiB.
     tune.bufsize 1114112
+    # A write uses four file descriptors. By default, HAProxy keeps no idle connection once a quarter of them are in
+    # use, so under load each request would open a connection to a node, and each with TLS would need a handshake.
+    tune.pool-low-fd-ratio 50
+    tune.pool-high-fd-ratio 50
     hard-stop-after ${duration(longReadTimeoutMs + 4_000)} # above the longest wait for a node
 
 ${haproxyFrontend(settings)}

@@ -2,6 +2,9 @@
 // accepts TCP connections for a paused node, but the TLS handshake stalls. With TLS, the proxy therefore needs a longer
 // connect timeout than its usual 500 ms.
 import { readFile } from "node:fs/promises";
+import { once } from "node:events";
+import { createServer as createHttpsServer } from "node:https";
+import { createServer, type AddressInfo } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent, getGlobalDispatcher, setGlobalDispatcher } from "undici";
 import { expect, onTestFinished, test } from "vitest";
@@ -83,4 +86,35 @@ describeEachProxy("TLS to clients and to the nodes", (program) => {
       expect(rejected.status).toBe(502);
     },
   );
+});
+
+describeEachProxy("the read timeout", (program) => {
+  test.skipIf(!needs("openssl"))("does not include the time of a node's handshake", async () => {
+    // Each is within its timeout of 2.5 s, but their sum is not.
+    const [handshakeMs, responseMs] = [1_300, 1_300];
+    const testCa = CertificateAuthority.create(temporaryFolder(), "authority");
+    const files = testCa.issue(NODE_NAMES);
+    const [cert, key] = await Promise.all([readFile(files.cert), readFile(files.key)]);
+    let writes = 0;
+    const node = createHttpsServer({ cert, key }, (request, response) => {
+      if (request.url === "/readyz") return void response.end();
+      writes += 1;
+      setTimeout(() => response.writeHead(204).end(), responseMs);
+    });
+    const listener = createServer((socket) => {
+      socket.on("error", () => {});
+      setTimeout(() => node.emit("connection", socket), handshakeMs);
+    });
+    await once(listener.listen(0, "127.0.0.1"), "listening");
+    onTestFinished(() => void listener.close());
+    const proxy = await startProxy(program, {
+      upstreams: [`127.0.0.1:${(listener.address() as AddressInfo).port}`],
+      upstreamTls: { ca: testCa.ca, name: "quorate" },
+    });
+    onTestFinished(() => proxy.stop());
+
+    const { status } = await send({ port: proxy.port, method: "PUT", target: "/v1/kv/b/k" });
+
+    expect({ status, writes }).toEqual({ status: 204, writes: 1 });
+  });
 });
