@@ -15,7 +15,7 @@ import { PROJECT } from "../support/project.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 
-async function openListener(connectionsMax = 1_000) {
+async function openListener(connectionsMax = 1_000, admits = () => true) {
   const [port = 0] = await freePorts(1);
   const address = { host: "127.0.0.1", port };
   const telemetry = new RecordingTelemetry();
@@ -31,7 +31,7 @@ async function openListener(connectionsMax = 1_000) {
     socket.resume();
   };
   const arrival = () => new SendTimes(systemClock).share();
-  const modules = { arrival, onFull: () => {}, serve, telemetry, workers: undefined };
+  const modules = { admits, arrival, onFull: () => {}, serve, telemetry, workers: undefined };
   const listener = new ClientListener(connectionsMax, modules);
   await listener.listen(address);
   onTestFinished(() => listener.close());
@@ -101,6 +101,11 @@ test("the limit of 40 connections holds for all descriptors together", async () 
   const before = refused();
   expect((await burst(100)).greeted).toBe(40);
   expect(refused() - before).toBe(60);
+});
+
+test("a connection that the node does not admit is reset", async () => {
+  const { address } = await openListener(1_000, () => false);
+  expect(await once(connect(address), "error")).toMatchObject([{ code: "ECONNRESET" }]);
 });
 
 test.each(["while", "after"])("closing frees the port %s the copies are made", async (when) => {

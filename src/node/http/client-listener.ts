@@ -39,6 +39,8 @@ interface ClientListenerModules {
   readonly telemetry: Telemetry;
   readonly workers: Workers | undefined;
   readonly arrival: () => SharedArrival;
+  /** False if the node is too busy for a new connection, which is then reset. */
+  readonly admits: (socket: Socket) => boolean;
   /** Serves the connection in this process. It is paused. */
   readonly serve: (socket: Socket, arrival: SharedArrival) => void;
   /** A connection was closed because of the limit. */
@@ -87,6 +89,7 @@ export class ClientListener {
       telemetry.metrics.refused.with("clientConnectionsMax").add();
       return onFull();
     }
+    if (!this.#modules.admits(socket)) return void socket.on("error", () => {}).resetAndDestroy();
     const arrival = this.#modules.arrival();
     if (workers?.isAvailable !== true) return this.#serve(socket, arrival);
     void workers.handOver(socket, arrival).then((isTaken) => {

@@ -172,6 +172,7 @@ export class HttpApi {
       telemetry: modules.telemetry,
       workers: modules.workers,
       arrival: () => this.#sendTimes.share(),
+      admits: (socket) => this.#queuesHandshakes || this.#shedder.admitPlain(socket),
       serve: (socket, arrival) => this.#admitConnection(socket, arrival),
       onFull: () => this.#shedder.countClosedConnection(),
     });
@@ -506,7 +507,7 @@ export class HttpApi {
       if (socket.isPaused()) socket.resume();
       this.#server.emit("connection", socket);
     };
-    if (this.#modules.certificates === undefined || this.#allowPlaintext) return begin();
+    if (!this.#queuesHandshakes) return begin();
     let endWatch = (then: () => void): void => then();
     this.#shedder.queueHandshake({
       address: socket.remoteAddress,
@@ -517,6 +518,10 @@ export class HttpApi {
       reset,
       close: () => void socket.destroy(),
     });
+  }
+
+  get #queuesHandshakes(): boolean {
+    return this.#modules.certificates !== undefined && !this.#allowPlaintext;
   }
 
   #trackConnection(socket: Socket): void {

@@ -7,7 +7,7 @@ import type { Instant, Timer } from "../../../ports/clock.ts";
 import type { FinishedRequest, LimitOptions } from "./adaptive-limit.ts";
 import { KeyContention, type KeySlots } from "./key-contention.ts";
 import { Lane, type Claim } from "./lane.ts";
-import { NewConnections, type NewConnection } from "./new-connections.ts";
+import { NewConnections, type NewConnection, type PlainConnection } from "./new-connections.ts";
 import { OverloadDetector } from "./overload-detector.ts";
 
 /** Each kind has a lane, because their latencies differ, and a crowd of one kind must not hold up the others. */
@@ -149,6 +149,14 @@ export class LoadShedder {
     if (this.#timer === undefined) this.#startUpdates();
   }
 
+  /** For a new connection without TLS. @returns false if the caller must reset it */
+  admitPlain(connection: PlainConnection): boolean {
+    if (this.#options.loadShedding === "off") return true;
+    const isAdmitted = this.#connections.admitPlain(connection, () => this.#modules.clock.now());
+    if (this.#timer === undefined && this.#connections.isFlooded) this.#startUpdates();
+    return isAdmitted;
+  }
+
   /** The node has closed a new connection, because it has too many. */
   countClosedConnection(): void {
     this.#detector.count("lost");
@@ -287,13 +295,13 @@ export class LoadShedder {
       lane.update(isSaturated, now);
     }
     this.#connections.shedQueuedBefore(hasWaitingFailed ? now : now - requestTimeoutMaxMs);
-    this.#connections.update(isSaturated);
+    this.#connections.update(isSaturated, now);
     telemetry.metrics.queuedRequests.with().set(lanes.reduce((sum, one) => sum + one.queued, 0));
     if (this.#connections.queued > 0) this.#endTurnSoon();
     // An idle node has no timer.
     const isUsed = this.#wasUsed || this.#present + this.#connections.queued > 0;
     this.#wasUsed = false;
-    if (isUsed || isOverloaded) this.#scheduleUpdate();
+    if (isUsed || isOverloaded || this.#connections.isFlooded) this.#scheduleUpdate();
     else this.#timer = undefined;
   }
 

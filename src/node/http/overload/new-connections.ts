@@ -1,5 +1,5 @@
 import type { Instant } from "../../../ports/clock.ts";
-import type { OverloadDetector } from "./overload-detector.ts";
+import { DELAY_MS_MIN, type OverloadDetector } from "./overload-detector.ts";
 
 /** A TLS connection that the process has accepted. It either begins, is reset in overload, or is closed. */
 export interface NewConnection {
@@ -9,6 +9,13 @@ export interface NewConnection {
   readonly begin: () => void;
   readonly reset: () => void;
   readonly close: () => void;
+}
+
+/** The part of a `Socket` without TLS that admission needs. */
+export interface PlainConnection {
+  readonly remoteAddress?: string | undefined;
+  readonly bytesRead: number;
+  once(event: "close", listener: () => void): unknown;
 }
 
 type Queued = NewConnection & { readonly since: Instant };
@@ -24,12 +31,14 @@ const QUEUED_FEW = 16;
 const BURST_MS_MAX = 5_000;
 /** The handshakes that an overloaded process may begin. More would make nearly all calls time out. */
 const PACED = { perRequest: 0.02, perUpdate: 1, perUpdateWithSpareTime: 8 };
+/** So many plain connections that are new and still open are a flood. Short calls and old connections never add up to one. */
+const FLOOD = { connections: 1_024, newForMs: 5_000 };
 /** A host that opens no more connections than this between two updates, as a health probe does, is not paced. */
 const RARE_MAX = 1;
 
 /**
- * The queue of TLS handshakes. Each costs as much as several requests, and adds nothing to the throughput. So only one
- * begins per turn of the event loop, and an overloaded process paces them.
+ * New connections cost CPU time and add nothing to the throughput, so an overloaded process limits them. A TLS handshake
+ * costs as much as several requests. So these always pass a queue, and only one begins per turn of the event loop.
  */
 export class NewConnections {
   readonly #detector: OverloadDetector;
@@ -41,10 +50,14 @@ export class NewConnections {
    * once. A closed connection stays in this list until the next update, but is no longer in `#queue`.
    */
   #ready: { readonly queued: Queued; readonly askedAt: Instant }[] = [];
+  /** The open plain connections that are new, oldest first, with their arrival. */
+  readonly #plain = new Map<PlainConnection, Instant>();
+  /** Since the last update: the age of a plain connection that was lost. */
+  #lostAfterMs = 0;
   /** The connections per host since the last update, plus half of the count before. */
   readonly #byAddress = new Map<string | undefined, number>();
   #budget = 0;
-  /** Since the last update: the clients that gave up after their hello, minus the handshakes that began. */
+  /** Since the last update: the clients that gave up, minus the handshakes that began. */
   #netLost = 0;
   /** The queue's length at the last update, if it was older than `BURST_MS_MAX` then. */
   #overdueAtUpdate: number | undefined;
@@ -58,16 +71,39 @@ export class NewConnections {
     return this.#queue.size;
   }
 
+  get isFlooded(): boolean {
+    return this.#plain.size >= FLOOD.connections;
+  }
+
   /** For how long the oldest hello has waited. The time that a slow client takes to send it is no backlog of this process. */
   delayMs(now: Instant): number {
-    return now - (this.#ready[0]?.askedAt ?? now);
+    return Math.max(this.#lostAfterMs, now - (this.#ready[0]?.askedAt ?? now));
+  }
+
+  /** @returns false if the caller must reset the connection */
+  admitPlain(connection: PlainConnection, now: () => Instant): boolean {
+    const since = now();
+    const isLimited = this.isFlooded && this.#detector.isOverloaded;
+    if (isLimited && this.#countFrom(connection.remoteAddress) > RARE_MAX) {
+      this.#onShed();
+      return false;
+    }
+    this.#plain.set(connection, since);
+    connection.once("close", () => {
+      this.#plain.delete(connection);
+      // A caller that is busy with connecting gives up before it has even sent its request.
+      const ageMs = now() - since;
+      if (connection.bytesRead > 0 || ageMs < DELAY_MS_MIN || !this.isFlooded) return;
+      this.#netLost += 1;
+      this.#lostAfterMs = ageMs;
+    });
+    return true;
   }
 
   /** @param onReady it can begin now */
   queue(connection: NewConnection, now: () => Instant, onReady: () => void): void {
     const { allowance, isOverloaded } = this.#detector;
-    const count = (this.#byAddress.get(connection.address) ?? 0) + 1;
-    this.#byAddress.set(connection.address, count);
+    const count = this.#countFrom(connection.address);
     if (isOverloaded && count <= RARE_MAX) return connection.begin();
     // A long queue would keep a caller that is busy with connecting from ever using its connections.
     const isFull = isOverloaded && this.#queue.size >= QUEUED_FEW * Math.sqrt(allowance);
@@ -106,10 +142,15 @@ export class NewConnections {
     const growth = size - (this.#overdueAtUpdate ?? size);
     this.#detector.count("lost", Math.max(0, this.#netLost) + Math.max(0, growth));
     this.#netLost = 0;
+    this.#lostAfterMs = 0;
     this.#overdueAtUpdate = this.delayMs(now) >= BURST_MS_MAX ? size : undefined;
   }
 
-  update(isSaturated: boolean): void {
+  update(isSaturated: boolean, now: Instant): void {
+    for (const [connection, since] of this.#plain) {
+      if (now - since < FLOOD.newForMs) break;
+      this.#plain.delete(connection);
+    }
     this.#earn(isSaturated ? PACED.perUpdate : PACED.perUpdateWithSpareTime);
     for (const [address, count] of this.#byAddress) {
       if (count > RARE_MAX) this.#byAddress.set(address, count / 2);
@@ -130,6 +171,12 @@ export class NewConnections {
     for (const { close } of this.#queue) close();
     this.#queue.clear();
     this.#ready = [];
+  }
+
+  #countFrom(address: string | undefined): number {
+    const count = (this.#byAddress.get(address) ?? 0) + 1;
+    this.#byAddress.set(address, count);
+    return count;
   }
 
   #takeNext(now: Instant): Queued | undefined {

@@ -1,7 +1,9 @@
 import type { Instant } from "../../../ports/clock.ts";
 
 /** Callers that give up sooner than this are impatient, and no reason to refuse the others. */
-const DELAY_MS_MIN = 1_000;
+export const DELAY_MS_MIN = 1_000;
+/** An overload begins only on so many requests. Commits are grouped, so an update may see one lost and none served. */
+const SAMPLE_MIN = 32;
 /** The overload is over after this long without a refusal. */
 const CALM_MS = 2_000;
 /** How often the allowance doubles. */
@@ -49,8 +51,10 @@ export class OverloadDetector {
    */
   update(delayMs: number, now: Instant): boolean {
     const { lost, refused, served } = this.#counts;
-    this.#counts = { served: 0, lost: 0, refused: 0 };
-    const hasFailed = lost > served && (this.#isOverloaded || delayMs >= DELAY_MS_MIN);
+    const isSuspect = this.#isOverloaded || delayMs >= DELAY_MS_MIN;
+    const isTooFew = isSuspect && !this.#isOverloaded && lost + served < SAMPLE_MIN;
+    this.#counts = isTooFew ? { served, lost, refused: 0 } : { served: 0, lost: 0, refused: 0 };
+    const hasFailed = isSuspect && !isTooFew && lost > served;
     if (hasFailed) this.#failedAt = now;
     if (hasFailed || (this.#isOverloaded && refused > 0)) this.#refusedAt = now;
     this.#isOverloaded = now - this.#refusedAt < CALM_MS;

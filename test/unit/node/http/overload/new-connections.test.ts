@@ -1,4 +1,5 @@
-import { expect, test } from "vitest";
+import { EventEmitter } from "node:events";
+import { describe, expect, test } from "vitest";
 import { LoadShedder } from "../../../../../src/node/http/overload/load-shedder.ts";
 import { RecordingTelemetry } from "../../../../../src/simulation/adapters/recording-telemetry.ts";
 import { ModelNode } from "./model-node.ts";
@@ -44,6 +45,12 @@ function steppedShedder(cpuDemand = () => 1) {
           reset: record("reset"),
           close: record("close"),
         });
+    },
+    /** @returns the plain connections that the node has admitted */
+    connectPlain(count: number, { bytesRead = 0, remoteAddress = "service" } = {}): EventEmitter[] {
+      return Array.from({ length: count }, () =>
+        Object.assign(new EventEmitter(), { bytesRead, remoteAddress }),
+      ).filter((connection) => shedder.admitPlain(connection));
     },
     /** @returns what has happened since the previous turn */
     endTurn(afterMs = 0): string[] {
@@ -117,6 +124,16 @@ test.each([
   expect(events).toHaveLength(100 - givingUp);
 });
 
+test("one client that gives up is no overload, even if the node has just served none", () => {
+  const node = steppedShedder();
+  const clients: Report[] = [];
+  node.connect(100, clients);
+  for (const report of clients) report("hello");
+  node.endTurn(1_000);
+  for (const report of clients.slice(0, 2)) report("closed");
+  expect(node.endTurn(100)).not.toContain("reset");
+});
+
 test("the time that a slow proxy takes to send its hellos is no backlog", () => {
   const node = steppedShedder();
   const clients: Report[] = [];
@@ -170,4 +187,54 @@ test("a busy node in overload spends little on a flood of TLS handshakes, but le
   expect(begun.probe).toBe(10);
   expect(begun.service).toBeGreaterThan(0);
   expect(begun.service).toBeLessThan(200);
+});
+
+describe("connections without TLS", () => {
+  const closeAll = (connections: readonly EventEmitter[]): void => {
+    for (const connection of connections) connection.emit("close");
+  };
+
+  /** Opens connections, of which 500 close after a while. */
+  function afterClosing({ afterMs = 1_000, bytesRead = 0, opened = 3_000 } = {}) {
+    const node = steppedShedder();
+    const open = node.connectPlain(opened, { bytesRead });
+    expect(open).toHaveLength(opened);
+    node.endTurn(afterMs);
+    closeAll(open.splice(0, 500));
+    node.endTurn(100);
+    return { node, open };
+  }
+
+  test("are reset once the callers of a flood give up before their requests, but a probe is not", () => {
+    const { node } = afterClosing();
+    expect(node.connectPlain(100)).toHaveLength(1);
+    expect(node.connectPlain(1, { remoteAddress: "probe" })).toHaveLength(1);
+  });
+
+  test.each([{ bytesRead: 100 }, { afterMs: 500 }, { opened: 1_000 }])(
+    "are all admitted after closes that prove no failure: %o",
+    (row) => {
+      expect(afterClosing(row).node.connectPlain(5_000)).toHaveLength(5_000);
+    },
+  );
+
+  test("are admitted in overload if they do not stay open", () => {
+    const { node, open } = afterClosing();
+    closeAll(open);
+    for (let round = 0; round < 10; round++) {
+      const admitted = node.connectPlain(1_000);
+      expect(admitted).toHaveLength(1_000);
+      closeAll(admitted);
+    }
+    expect(node.connectPlain(2_000).length).toBeLessThan(1_100);
+  });
+
+  test("that stay open do not keep a node overloaded", () => {
+    const { node } = afterClosing();
+    for (let ms = 0; ms < 7_000; ms += 100) {
+      closeAll(node.connectPlain(10));
+      node.endTurn(100);
+    }
+    expect(node.connectPlain(5_000)).toHaveLength(5_000);
+  });
 });
