@@ -57,6 +57,7 @@ export class NewConnections {
   /** The connections per host since the last update, plus half of the count before. */
   readonly #byAddress = new Map<string | undefined, number>();
   #budget = 0;
+  #isSaturated = false;
   /** Since the last update: the clients that gave up, minus the handshakes that began. */
   #netLost = 0;
   /** The queue's length at the last update, if it was older than `BURST_MS_MAX` then. */
@@ -83,17 +84,18 @@ export class NewConnections {
   /** @returns false if the caller must reset the connection */
   admitPlain(connection: PlainConnection, now: () => Instant): boolean {
     const since = now();
-    const isLimited = this.isFlooded && this.#detector.isOverloaded;
-    if (isLimited && this.#countFrom(connection.remoteAddress) > RARE_MAX) {
+    const { allowance, isOverloaded } = this.#detector;
+    const isFull = isOverloaded && this.#plain.size >= FLOOD.connections * Math.sqrt(allowance);
+    if (isFull && this.#countFrom(connection.remoteAddress) > RARE_MAX) {
       this.#onShed();
       return false;
     }
     this.#plain.set(connection, since);
     connection.once("close", () => {
-      this.#plain.delete(connection);
+      const isInFlood = this.#plain.delete(connection) && this.isFlooded && this.#isSaturated;
       // A caller that is busy with connecting gives up before it has even sent its request.
       const ageMs = now() - since;
-      if (connection.bytesRead > 0 || ageMs < DELAY_MS_MIN || !this.isFlooded) return;
+      if (!isInFlood || connection.bytesRead > 0 || ageMs < DELAY_MS_MIN) return;
       this.#netLost += 1;
       this.#lostAfterMs = ageMs;
     });
@@ -147,6 +149,7 @@ export class NewConnections {
   }
 
   update(isSaturated: boolean, now: Instant): void {
+    this.#isSaturated = isSaturated;
     for (const [connection, since] of this.#plain) {
       if (now - since < FLOOD.newForMs) break;
       this.#plain.delete(connection);

@@ -195,8 +195,8 @@ describe("connections without TLS", () => {
   };
 
   /** Opens connections, of which 500 close after a while. */
-  function afterClosing({ afterMs = 1_000, bytesRead = 0, opened = 3_000 } = {}) {
-    const node = steppedShedder();
+  function afterClosing({ afterMs = 1_000, bytesRead = 0, demand = 1, opened = 3_000 } = {}) {
+    const node = steppedShedder(() => demand);
     const open = node.connectPlain(opened, { bytesRead });
     expect(open).toHaveLength(opened);
     node.endTurn(afterMs);
@@ -211,12 +211,15 @@ describe("connections without TLS", () => {
     expect(node.connectPlain(1, { remoteAddress: "probe" })).toHaveLength(1);
   });
 
-  test.each([{ bytesRead: 100 }, { afterMs: 500 }, { opened: 1_000 }])(
-    "are all admitted after closes that prove no failure: %o",
-    (row) => {
-      expect(afterClosing(row).node.connectPlain(5_000)).toHaveLength(5_000);
-    },
-  );
+  test.each([
+    { bytesRead: 100 },
+    { afterMs: 500 },
+    { afterMs: 6_000 },
+    { opened: 1_000 },
+    { demand: 0.5 },
+  ])("are all admitted after closes that prove no failure: %o", (row) => {
+    expect(afterClosing(row).node.connectPlain(5_000)).toHaveLength(5_000);
+  });
 
   test("are admitted in overload if they do not stay open", () => {
     const { node, open } = afterClosing();
@@ -229,10 +232,10 @@ describe("connections without TLS", () => {
     expect(node.connectPlain(2_000).length).toBeLessThan(1_100);
   });
 
-  test("that stay open do not keep a node overloaded", () => {
+  test("that stay open, 600 a second, do not keep a node overloaded", () => {
     const { node } = afterClosing();
-    for (let ms = 0; ms < 7_000; ms += 100) {
-      closeAll(node.connectPlain(10));
+    for (let ms = 0; ms < 10_000; ms += 100) {
+      node.connectPlain(60);
       node.endTurn(100);
     }
     expect(node.connectPlain(5_000)).toHaveLength(5_000);
