@@ -57,7 +57,7 @@ export class NewConnections {
   /** The connections per host since the last update, plus half of the count before. */
   readonly #byAddress = new Map<string | undefined, number>();
   #budget = 0;
-  #isSaturated = false;
+  #saturatedAt: Instant = -Infinity;
   /** Since the last update: the clients that gave up, minus the handshakes that began. */
   #netLost = 0;
   /** The queue's length at the last update, if it was older than `BURST_MS_MAX` then. */
@@ -92,7 +92,8 @@ export class NewConnections {
     }
     this.#plain.set(connection, since);
     connection.once("close", () => {
-      const isInFlood = this.#plain.delete(connection) && this.isFlooded && this.#isSaturated;
+      const isInFlood =
+        this.#plain.delete(connection) && this.isFlooded && this.#saturatedAt >= since;
       // A caller that is busy with connecting gives up before it has even sent its request.
       const ageMs = now() - since;
       if (!isInFlood || connection.bytesRead > 0 || ageMs < DELAY_MS_MIN) return;
@@ -149,7 +150,7 @@ export class NewConnections {
   }
 
   update(isSaturated: boolean, now: Instant): void {
-    this.#isSaturated = isSaturated;
+    if (isSaturated) this.#saturatedAt = now;
     for (const [connection, since] of this.#plain) {
       if (now - since < FLOOD.newForMs) break;
       this.#plain.delete(connection);
