@@ -19,7 +19,8 @@ export function haproxyBackends(settings: ProxySettings): string {
   const ready = (server: Server): string => `${socket(server)} track read/${server.name}`;
   const primaries = servers.filter(({ isBackup }) => !isBackup);
   const longTimeout = duration(longReadTimeoutMs);
-  const innerTimeout = `timeout server ${longTimeout}
+  const innerTimeout = `timeout server "$KV_ATTEMPT_TIMEOUT"
+    http-request set-timeout server ${longTimeout} if { var(txn.patient) -m bool }
     http-request set-header X-Short-Timeout 1 unless { var(txn.patient) -m bool }
     http-response deny deny_status 504 if { status ${TIMED_OUT} }`;
   return `# ---- reads -------------------------------------------------------------------------------------------

@@ -7,6 +7,8 @@ import { connectTimeout, duration, type ProxySettings } from "./settings.ts";
 /** A complete haproxy.cfg: the settings, then the rules, which read them from variables. */
 export function haproxyConfig(settings: ProxySettings): string {
   const { command, readTimeoutMs, longReadTimeoutMs } = settings;
+  // Less than the inner hop's two attempts to connect, so that hung nodes cause a 504, and not a 502.
+  const connectingMs = settings.upstreamTls === undefined ? 500 : 2_000;
   return `# HAProxy 2.6 or later in front of Quorate: docs/operate/proxies.md.
 # To change the nodes, TLS or timeouts, generate this file again:
 #
@@ -17,8 +19,10 @@ export function haproxyConfig(settings: ProxySettings): string {
 global
     ${connectionLines(settings).join("\n    ")}
     setenv KV_READ_TIMEOUT ${duration(readTimeoutMs)} # above the nodes' --request-timeout-ms, so that they respond first
+    setenv KV_ATTEMPT_TIMEOUT ${duration(readTimeoutMs + connectingMs)} # KV_READ_TIMEOUT, plus the time to connect
     setenv KV_CLIENTS_MAX 1000
     maxconn 4000 # four times KV_CLIENTS_MAX, for inner and idle connections: two file descriptors each (ulimit -n)
+    no strict-limits # under a lower ulimit -n, start with a warning
     # For containers. HAProxy does not block on stdout: it drops a line that stdout cannot take immediately. To get
     # every line, name a syslog server here instead: log 127.0.0.1:514 len 8192 format raw local0
     log stdout format raw local0

@@ -343,8 +343,8 @@ describe("haproxy.cfg", () => {
   test("HAProxy's server and shutdown timeouts are long enough for a node's request to time out first", () => {
     const defaultMs = milliseconds(onlyMatch(/^ {4}setenv KV_READ_TIMEOUT (\w+)/, HAPROXY_CFG));
     expect(defaultMs).toBeGreaterThan(OPTIONS.requestTimeoutMs.default ?? Infinity);
-    const long = allMatches(/timeout server (\w+)(?: if |$)/gm, HAPROXY_CFG).map(milliseconds);
-    // The backends "read", "write", "any", "any_read" and "stream" each have a timeout for long requests.
+    const long = allMatches(/set-timeout server (\w+)/g, HAPROXY_CFG).map(milliseconds);
+    // The backends "read", "write", "any", "any_read" and "stream" each raise the timeout for long requests.
     expect(long).toHaveLength(5);
     expect(Math.min(...long)).toBeGreaterThan(OPTIONS.requestTimeoutMaxMs.default ?? Infinity);
     const inner = milliseconds(onlyMatch(/^ {4}timeout server (\w+) # "write"/, HAPROXY_CFG));
