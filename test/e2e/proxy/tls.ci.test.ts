@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Agent, getGlobalDispatcher, setGlobalDispatcher } from "undici";
 import { expect, onTestFinished, test } from "vitest";
 import { startProxy } from "../../support/proxy/proxy.ts";
-import { NGINX } from "../../support/proxy/proxy-programs.ts";
+import { HAPROXY, NGINX } from "../../support/proxy/proxy-programs.ts";
 import { describeEachProxy } from "../../support/proxy/each-proxy.ts";
 import { writePemBundle, NODE_NAMES } from "../../support/proxy/proxy-tls.ts";
 import { needs } from "../../support/needs.ts";
@@ -118,3 +118,26 @@ describeEachProxy("the read timeout", (program) => {
     expect({ status, writes }).toEqual({ status: 204, writes: 1 });
   });
 });
+
+test.skipIf(!needs("haproxy") || !needs("openssl"))(
+  "HAProxy responds to a write with 504 if no node completes its handshake",
+  async () => {
+    const { ca } = CertificateAuthority.create(temporaryFolder(), "authority");
+    const hungNodes = [1, 2].map(() => createServer((socket) => socket.on("error", () => {})));
+    for (const node of hungNodes) {
+      await once(node.listen(0, "127.0.0.1"), "listening");
+      onTestFinished(() => void node.close());
+    }
+    const proxy = await startProxy(HAPROXY, {
+      upstreams: hungNodes.map((node) => `127.0.0.1:${(node.address() as AddressInfo).port}`),
+      upstreamTls: { ca, name: "quorate" },
+    });
+    onTestFinished(() => proxy.stop());
+    // A write during which the last node is marked down has no node for its retry, and gets 502.
+    await proxy.waitForNodes(0);
+
+    const { status } = await send({ port: proxy.port, method: "PUT", target: "/v1/kv/b/k" });
+
+    expect(status).toBe(504);
+  },
+);
