@@ -11,6 +11,8 @@ import {
 } from "./messages.ts";
 
 const TIMEOUT_MS = 5_000;
+/** A request expires this long before its timeout, so that `kv dev` cannot begin it after its caller got the failure. */
+const EXPIRY_MARGIN_MS = 100;
 
 type Channel = Pick<NodeJS.Process, "on" | "once" | "send">;
 
@@ -68,6 +70,7 @@ export class DevParent implements DevNodes {
   ): Promise<number> {
     this.#count += 1;
     const id = this.#count;
+    const expiresAt = Date.now() + timeoutMs - EXPIRY_MARGIN_MS;
     const failure = await new Promise<KvError | undefined>((resolve) => {
       const silence = "kv dev does not respond: if Ctrl-Z has stopped it, type fg in its terminal";
       const timer = setTimeout(() => resolve(outcomeUnknown(silence)), timeoutMs);
@@ -75,7 +78,7 @@ export class DevParent implements DevNodes {
         clearTimeout(timer);
         resolve(result);
       });
-      this.#send(messageOf({ id, expiresAt: Date.now() + timeoutMs }));
+      this.#send(messageOf({ id, expiresAt }));
     });
     this.#waiting.delete(id);
     if (failure !== undefined) throw failure;

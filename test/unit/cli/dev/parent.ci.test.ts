@@ -1,6 +1,7 @@
 // The IPC channel between a node and the `kv dev` process that started it.
 import { EventEmitter } from "node:events";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
+import type { DevRequest } from "../../../../src/cli/dev/messages.ts";
 import { DevParent } from "../../../../src/cli/dev/parent.ts";
 import type { DevNodeView } from "../../../../src/ports/dev-nodes.ts";
 
@@ -36,3 +37,18 @@ test.each([
     expect(parent.all).toEqual(NODES);
   },
 );
+
+test("a request has expired for kv dev by the time that the node reports its timeout", async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const channel = new FakeChannel();
+  const parent = new DevParent(channel as unknown as NodeJS.Process);
+
+  const failure = parent.act("n1", "kill").catch((error: unknown) => error);
+  await vi.runAllTimersAsync();
+
+  expect(await failure).toMatchObject({ code: "dev-failed", outcome: "unknown" });
+  const [request] = channel.sent as DevRequest[];
+  // A real timer can fire a millisecond early.
+  expect(request?.expiresAt).toBeLessThan(Date.now() - 1);
+});
