@@ -1,18 +1,21 @@
-// The previous release's real code runs in the virtual cluster.
+// The real code of 0.9.0, the last release that records no replacements, runs in the virtual cluster.
 import { expect, test } from "vitest";
 import { clusterConfigText } from "../../../../../src/core/layout/config-json.ts";
 import { finaliseChange } from "../../../../../src/core/layout/finalisation.ts";
 import { Node } from "../../../../../src/node/wiring/node.ts";
 import { SimulatedDisk } from "../../../../support/virtual/simulated-disk.ts";
 import { previousReleaseNode } from "../../../../support/previous-release/node.ts";
-import { needsPreviousReleases } from "../../../../support/previous-release/release.ts";
+import {
+  needsPreviousReleases,
+  RELEASE_0_9_0,
+} from "../../../../support/previous-release/release.ts";
 import { restartAllOn } from "../../../../support/previous-release/restart-all.ts";
 import { valueOf, VirtualCluster } from "../../../../support/virtual/virtual-cluster.ts";
 
 test.skipIf(!needsPreviousReleases())(
   "a replacement during an upgrade can be rolled back, and one after it outlasts restarts",
   async () => {
-    const previous = await previousReleaseNode();
+    const previous = await previousReleaseNode(RELEASE_0_9_0);
     const cluster = await VirtualCluster.open({
       options: { requestTimeoutMaxMs: 2_000 },
       programs: { 1: previous, 2: previous, 3: previous },
