@@ -165,7 +165,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   overloaded: {
     title: "The node is overloaded",
-    doc: "The node or the client (`waitingMax`) applied backpressure, or the request timed out in a queue, for example while transactions held its key or a backup paused writes. Retry after a pause (`Retry-After`, if present), or try another node.",
+    doc: "The node, a generated proxy (`--requests-max`) or the client (`waitingMax`) applied backpressure, or the request timed out in a queue, for example while transactions held its key or a backup paused writes. Retry after a pause (`Retry-After`, if present), or try another node.",
   },
   "rate-limited": {
     title: "The user has exceeded its rate limit",

@@ -14,6 +14,7 @@ import {
   dnsName,
   listenAddress,
   plainPath,
+  requestCount,
   settingsOf,
   UPSTREAM_NAME_DEFAULT,
   type ProxyFlags,
@@ -27,7 +28,8 @@ import {
   withHostsEntries,
 } from "../proxy/host-names.ts";
 import { GENERATORS } from "../proxy/programs.ts";
-import type { ProxiedNode, ProxyName, ProxySettings } from "../proxy/settings.ts";
+import { type ProxiedNode, type ProxyName, type ProxySettings } from "../proxy/settings.ts";
+import { NODES_MIN, REQUESTS_PER_NODE } from "../proxy/surge-limit.ts";
 import { endpointsOf } from "../settings/global-flags.ts";
 import type { Shell } from "../shell.ts";
 
@@ -77,6 +79,11 @@ export function addProxyConfig(program: KvCommand, shell: Shell): void {
       "--upstream-key <FILE>",
       "nginx only: its key, unless that is in the same file",
       plainPath,
+    )
+    .option(
+      "--requests-max <COUNT>",
+      `requests in flight beyond which the proxy refuses a surge (default: ${REQUESTS_PER_NODE} per node, at least ${REQUESTS_PER_NODE * NODES_MIN})`,
+      requestCount,
     )
     .option(
       "--request-timeout-ms <MS>",

@@ -21,6 +21,7 @@ export interface ProxyFlags extends GlobalFlags {
   readonly upstreamName?: string;
   readonly upstreamCert?: string;
   readonly upstreamKey?: string;
+  readonly requestsMax?: number;
   readonly requestTimeoutMs?: number;
   readonly requestTimeoutMaxMs?: number;
 }
@@ -50,6 +51,7 @@ export function settingsOf(
     listen: flags.listen,
     resolvers: flags.resolver === undefined ? undefined : parseResolvers(flags.resolver),
     ...timeoutsOf(flags),
+    requestsMax: flags.requestsMax,
     certificate: certificateOf("tls", flags),
     upstreamTls: upstreamTlsOf(flags, endpoints),
   };
@@ -134,6 +136,13 @@ export function plainPath(text: string): string {
   throw new InvalidArgumentError(
     "It must name a file whose absolute path has only letters, digits and the characters _ @ + = : , . / ~ -",
   );
+}
+
+export function requestCount(text: string): number {
+  const count = wholeNumberOf(text) ?? Infinity;
+  // nginx counts in 16 bits.
+  if (count <= 65_535) return count;
+  throw new InvalidArgumentError("It must be a whole number from 1 to 65535.");
 }
 
 export function dnsName(text: string): string {

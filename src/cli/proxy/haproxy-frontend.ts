@@ -1,5 +1,6 @@
-import { FAILURE_REPLIES, rejection } from "./haproxy-problem.ts";
+import { FAILURE_REPLIES, rejection, SURGE_REFUSAL } from "./haproxy-problem.ts";
 import type { ProxySettings } from "./settings.ts";
+import { LEASE_TYPE, UNCOUNTED_TARGET } from "./surge-limit.ts";
 import { WRITE_METHODS } from "../../core/key-operations.ts";
 
 /** The side that faces clients: ids, routes, limits and HAProxy's own errors. */
@@ -63,7 +64,12 @@ frontend public from front
     log-format '{"time":"%[date,utime(%Y-%m-%dT%H:%M:%SZ)]","request_id":"%[var(txn.request_id)]","trace_id":"%[var(txn.trace_id),json(utf8s)]","remote_addr":"%ci","method":"%HM","path":"%[var(txn.logged_path),json(utf8s)]","status":"%ST","bytes":%B,"duration_ms":%Ta,"write_id":"%[var(txn.write_id),json(utf8s)]","retries":"%rc","server":"%s","ended":"%ts"}'
     log global
 
-${ROUTES}`;
+${ROUTES}
+
+backend requests from front
+    stick-table type integer size 1 store conn_cur
+backend bursts from front
+    stick-table type integer size 1 store http_req_rate(1m)`;
 }
 
 const DEFAULTS = `defaults front
@@ -124,12 +130,25 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
     http-request set-var(txn.once) bool(true) if large || batch !has_write_id || transaction !has_write_id
     http-request set-var(txn.patient) bool(true) if { var(txn.once) -m bool }
 
+    # ---- surges --------------------------------------------------------------------------------------
+    # A request beyond the limit passes while the budget for bursts lasts. A surge uses that up, and its excess gets 429.
+    # Requests that wait on purpose do not count. Neither do those that may renew or release a lock.
+    acl uncounted url -m reg '${UNCOUNTED_TARGET}'
+    acl uncounted req.fhdr(Content-Type) -m reg '${LEASE_TYPE}'
+    acl conditional req.fhdr(If-Match) -m found
+    http-request set-var(txn.counted) bool(true) unless uncounted || conditional { method DELETE }
+    acl counted var(txn.counted) -m bool
+    acl full int(1),table_conn_cur(requests) ge "$KV_REQUESTS_MAX"
+    http-request return ${SURGE_REFUSAL} if counted full { int(1),table_http_req_rate(bursts) ge "$KV_BURST_MAX" }
+    http-request track-sc1 int(1) table bursts if counted full
+    http-request track-sc1 int(1) table requests if counted # unless the previous rule has taken sc1
+
     acl own res.hdr(X-Own) -m found
     http-after-response set-status 502 if own { status 503 }
     # Any origin may read HAProxy's own errors. They contain no data, and HAProxy does not know the nodes' --cors-origins.
     http-after-response set-header Access-Control-Allow-Origin %[var(txn.origin)] if own { var(txn.origin) -m found }
     http-after-response set-header Access-Control-Allow-Credentials true if own
-    http-after-response set-header Access-Control-Expose-Headers "KV-Request-Id, KV-Write-Id" if own
+    http-after-response set-header Access-Control-Expose-Headers "KV-Request-Id, KV-Write-Id, Retry-After" if own
     http-after-response set-header Vary Origin if own
     http-after-response del-header X-Own
 

@@ -1,5 +1,6 @@
 import { ERROR_DOCS } from "../../core/error-docs.ts";
 import { ERRORS, type ErrorCode } from "../../core/errors.ts";
+import { refusalDetail, RETRY_AFTER_SECONDS } from "./surge-limit.ts";
 
 const REQUEST_ID = "%[var(txn.request_id)]";
 /** HAProxy's status when no node responds, the error that clients see, and what the node did. */
@@ -14,6 +15,12 @@ export function rejection(code: ErrorCode, detail: string): string {
   const { status, outcome, retry } = ERRORS[code];
   return `status ${status} ${reply(problemJson(code, detail, { outcome, retry }))}`;
 }
+
+const REFUSAL_JSON = problemJson("overloaded", refusalDetail("HAProxy"), ERRORS.overloaded).replace(
+  /\}$/,
+  `,"retryAfterMs":${1_000 * RETRY_AFTER_SECONDS}}`,
+);
+export const SURGE_REFUSAL: string = `status 429 ${reply(REFUSAL_JSON)} hdr Retry-After ${RETRY_AFTER_SECONDS}`;
 
 const ATTEMPT_ADVICE = { outcome: "%[var(txn.outcome)]", retry: "%[var(txn.retry)]" };
 const CLOSED_DETAIL =

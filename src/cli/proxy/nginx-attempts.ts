@@ -1,5 +1,6 @@
 import { dnsSteps, hasNamedGroups, hasThirdNode, resolvesPerRequest } from "./nginx-upstreams.ts";
 import { duration, isName, type ProxySettings } from "./settings.ts";
+import { surgeLimitOf } from "./surge-limit.ts";
 
 /** A named location that sends the request to a node. */
 interface Attempt {
@@ -17,6 +18,13 @@ export function nginxAttempts(settings: ProxySettings): string {
   const hasNames = settings.nodes.some(isName);
   const longTimeout = `proxy_read_timeout ${duration(settings.longReadTimeoutMs)};`;
   const at = (attempt: Attempt): string => locationsOf(attempt, settings);
+  const { requestsMax, burstMax } = surgeLimitOf(settings);
+  const limit = [`limit_conn kv_requests ${requestsMax};`, "error_page 418 = @burst;"];
+  const first = (
+    name: string,
+    directives: readonly string[],
+    onFailure: readonly string[] = FINAL,
+  ): string => at({ name, target: "first", directives: [...limit, ...directives], onFailure });
   const retry = (suffix: string): readonly string[] => [
     ...(hasNamedGroups(settings)
       ? [`error_page 502 504 = @again${suffix};`, `error_page 503 = "@\${kv_after_503}${suffix}";`]
@@ -31,12 +39,21 @@ ${resolvesPerRequest(settings) ? WITHOUT_GROUPS : WITH_GROUPS}
         # proxy_pass without a path passes the raw one on. Named locations keep method, path and body.
 
         # A write ends with its client: nginx closes the connection, so that a hung node drops the write when it resumes.
-        ${at({ name: "write", target: "first", directives: [], onFailure: retry("") })}
+        ${first("write", [], retry(""))}
         # A read outlasts its client, because only a timeout makes nginx mark a hung node as down.
-        ${at({ name: "read", target: "first", directives: ["proxy_ignore_client_abort on;"], onFailure: retry("") })}
-        ${at({ name: "long", target: "first", directives: [longTimeout], onFailure: retry("_long") })}
+        ${first("read", ["proxy_ignore_client_abort on;"], retry(""))}
+        ${first("long", [longTimeout], retry("_long"))}
         # A batch without a write id gets one attempt. Only an address that cannot be reached is skipped.
-        ${at({ name: "once", target: "first", directives: [longTimeout, "proxy_next_upstream error;"] })}
+        ${first("once", [longTimeout, "proxy_next_upstream error;"])}
+        # A request beyond limit_conn passes while the budget for bursts lasts: nginx checks each kind of limit only
+        # once per request. A surge uses the budget up, and its excess gets 429.
+        location @burst {
+            limit_req zone=kv_bursts burst=${burstMax} nodelay;
+            limit_req_status 429;
+            error_page 429 /problem;
+            root /dev/null;
+            try_files /none @$kv_handler;
+        }
 
         # ---- second attempt --------------------------------------------------------------------------${hasNames ? EVERY_ADDRESS : ""}
         ${retries("", [], settings).map(at).join("\n        ")}

@@ -68,12 +68,13 @@ const PROBLEM_LOCATIONS = String.raw`        # ---- nginx's own errors, as probl
             internal;
             default_type application/problem+json;
             add_header Allow $problem_allow always;
+            add_header Retry-After $problem_retry_after always;
             add_header KV-Request-Id $kv_request_id always;
             add_header KV-Write-Id $problem_write_id always;
             # Any origin may read these errors. They contain no data, and nginx does not know the nodes' --cors-origins.
             add_header Access-Control-Allow-Origin $http_origin always;
             add_header Access-Control-Allow-Credentials true always;
-            add_header Access-Control-Expose-Headers "Allow, KV-Request-Id, KV-Write-Id" always;
+            add_header Access-Control-Expose-Headers "Allow, KV-Request-Id, KV-Write-Id, Retry-After" always;
             add_header Vary Origin always;
             set $problem '{$problem_kind,"status":$status,"instance":"$kv_request_id",$problem_write_id_member$problem_outcome}';
             if ($problem_is_event) {

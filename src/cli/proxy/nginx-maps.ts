@@ -3,6 +3,13 @@ import { ERRORS, type ErrorCode } from "../../core/errors.ts";
 import { alternatives, KEY_METHODS, WRITE_METHODS } from "../../core/key-operations.ts";
 import { hasNamedGroups, hasThirdNode } from "./nginx-upstreams.ts";
 import { isName, type ProxySettings } from "./settings.ts";
+import {
+  LEASE_TYPE,
+  refusalDetail,
+  RETRY_AFTER_SECONDS,
+  surgeLimitOf,
+  UNCOUNTED_TARGET,
+} from "./surge-limit.ts";
 
 /** The errors that nginx reports itself, with their `detail`. */
 const PROBLEMS: readonly (readonly [ErrorCode, string])[] = [
@@ -15,6 +22,7 @@ const PROBLEMS: readonly (readonly [ErrorCode, string])[] = [
   ["value-too-large", "a value is limited to 1 MiB and a batch or transaction to 4 MiB"],
   ["uri-too-long", "the request line must stay within 8 KiB"],
   ["headers-too-large", "each header must stay within 8 KiB, all together within 32 KiB"],
+  ["overloaded", refusalDetail("nginx")],
   [
     "gateway-unavailable",
     "in the last attempt, nginx could not connect, or the node closed the connection without a response",
@@ -45,6 +53,8 @@ export function nginxMaps(settings: ProxySettings): string {
     BACK_MAPS,
     ...(hasThirdNode(settings) ? [LAST_MAPS] : []),
     RETRY_BUDGET,
+    "",
+    surgeMaps(settings),
     "",
     RESPONSE_MAPS,
   ].join("\n");
@@ -178,6 +188,22 @@ const RETRY_BUDGET = String.raw`    # One partitioned node returns a few 504s, b
     limit_req_zone $kv_retry_budget zone=kv_retries:1m rate=10r/s;
     limit_req_status 504;`;
 
+function surgeMaps(settings: ProxySettings): string {
+  return String.raw`    # ---- surges --------------------------------------------------------------------------------------
+    limit_conn_zone $kv_counted zone=kv_requests:1m;
+    limit_conn_status 418; # not 429, which a node sends too
+    limit_req_zone $kv_counted zone=kv_bursts:1m rate=${surgeLimitOf(settings).burstMax}r/m;
+    # Requests that wait on purpose do not count. Neither do those that may renew or release a lock.
+    map $request_uri $kv_counted {
+        "~${UNCOUNTED_TARGET}" "";
+        default $kv_counted_by_headers;
+    }
+    map "$kv_method $http_if_match|$content_type" $kv_counted_by_headers {
+        "~^DELETE [^|]|${LEASE_TYPE}" "";
+        default all;
+    }`;
+}
+
 const RESPONSE_MAPS = String.raw`    # ---- problem documents ---------------------------------------------------------------------------
     map $status $problem_kind {
         ${PROBLEM_ENTRIES.join("\n        ")}
@@ -185,6 +211,7 @@ const RESPONSE_MAPS = String.raw`    # ---- problem documents ------------------
     map "$kv_op $status" $problem_outcome {
         "~^(write|batch) 50\d$" '"outcome":"unknown","retry":"same-write-id"';
         "~ 50\d$" '"outcome":"not-applied","retry":"after"';
+        "~ 429$" '"outcome":"not-applied","retry":"after","retryAfterMs":${1_000 * RETRY_AFTER_SECONDS}';
         default '"outcome":"not-applied","retry":"no"';
     }
     # Only a valid write id is echoed, so it needs no escaping.
@@ -194,6 +221,9 @@ const RESPONSE_MAPS = String.raw`    # ---- problem documents ------------------
     map $problem_write_id $problem_write_id_member {
         "" "";
         default '"writeId":"$problem_write_id",';
+    }
+    map $status $problem_retry_after {
+        429 ${RETRY_AFTER_SECONDS};
     }
     map $status $problem_allow {
         405 "${KEY_METHODS.join(", ")}";

@@ -17,6 +17,8 @@ export interface ProxySettings {
   readonly readTimeoutMs: number;
   /** The same for a stream, and for a request with a long `?timeout=`. */
   readonly longReadTimeoutMs: number;
+  /** The requests in flight to which the proxy keeps during a surge. By default it grows with the nodes. */
+  readonly requestsMax?: number | undefined;
   /** For TLS between clients and the proxy. */
   readonly certificate?: CertificateFiles | undefined;
   readonly upstreamTls?: UpstreamTls | undefined;
