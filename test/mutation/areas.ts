@@ -93,7 +93,10 @@ export const AREAS: readonly Area[] = [
     sources: [
       "client/adapters/operation-order.ts",
       "client/calls/increment-history.ts",
+      "client/endpoints/cluster-choice.ts",
+      "client/endpoints/cluster-reports.ts",
       "client/endpoints/discovery.ts",
+      "client/endpoints/refresh-schedule.ts",
       "client/endpoints/router.ts",
       "client/endpoints/topology.ts",
       "client/leases/registrations.ts",

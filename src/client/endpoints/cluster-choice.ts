@@ -1,151 +1,244 @@
 import process from "node:process";
-import { membershipIn, type Membership } from "../responses/routing.ts";
-import { SignalGroups } from "../shared-signal.ts";
-import { clearTimeout, now, setTimeout } from "../timer.ts";
+import type { Membership } from "../responses/routing.ts";
+import { ChoiceWait } from "./choice-wait.ts";
+import {
+  agree,
+  clusterOf,
+  isOfOtherCluster,
+  isSignOfLife,
+  queryCluster,
+  votesFor,
+  winnerOf,
+  type Report,
+} from "./cluster-reports.ts";
+import { Discovery } from "./discovery.ts";
 import type { Endpoint, EndpointSet } from "./endpoints.ts";
-import { probe } from "./exchange.ts";
-import { PROBE_AGENT } from "./health-checks.ts";
+import { RefreshSchedule } from "./refresh-schedule.ts";
+import { SeedVotes } from "./seed-votes.ts";
 
-/** The first calls' wait for silent endpoints: at most, as a share of a timeout, and once a cluster has responded. */
+/** The first calls' wait for silent seeds: at most, as a share of a timeout, and once a cluster has responded. */
 const WAIT = { msMax: 1_000, share: 1 / 4, graceMs: 250 };
-/** The interval between queries of unconfirmed endpoints. It starts at `min`, and doubles. */
-const QUERY_MS = { min: 250, max: 10_000 };
+/** How long all nodes must be silent before the client follows a seed to another cluster: they may be restarting. */
+const ABSENCE_MS = 10_000;
 
 /**
- * Keeps a client with several endpoints to the cluster that most of them belong to. Each request names that cluster, so
- * a node of another one rejects it. Calls drive the queries, which end once all endpoints are confirmed.
+ *     without discoverNodes:  unchecked (one seed)      choosing ──▶ voting
  *
- * An endpoint keeps its vote while it is down. So a stray node does not win by outlasting the others, but a cluster
- * that is rebuilt at their addresses does.
+ *     with discoverNodes:     choosing ──▶ searching ──▶ following ◀──▶ absent
+ *                                 │            ▲             ▲             │
+ *                                 │            └─────────────│─ replaced ──┘
+ *                                 └──────────────────────────┘
+ */
+type State =
+  /** The only seed gets all calls, whatever its cluster, because it may be moved to another site on purpose. */
+  | { readonly name: "unchecked" }
+  /** Calls wait for the first votes of several seeds. */
+  | { readonly name: "choosing" }
+  /** Calls go to the cluster that most seeds vote for, or to all seeds if there is none. Each new vote may change it. */
+  | { readonly name: "voting"; readonly cluster: string | undefined }
+  /** Calls go to all seeds, until a refresh finds a cluster there. */
+  | { readonly name: "searching" }
+  /** Calls go to the cluster's members, whatever becomes of the seeds. */
+  | { readonly name: "following"; readonly cluster: string }
+  /** Likewise, but no refresh has reached a node of the cluster since then, so it may have been replaced. */
+  | { readonly name: "absent"; readonly cluster: string; readonly since: number };
+
+/**
+ * Keeps a client to one cluster: chooses it, and leaves out the seeds of others. Each request names that cluster, so a
+ * node of another one rejects the request instead of applying it. Calls drive all queries.
  */
 export class ClusterChoice {
-  /** Whether calls may be sent. Until then, they must `wait`. */
-  isMade: boolean;
   readonly #endpoints: EndpointSet;
-  /** `Discovery` takes over after the first choice. */
-  readonly #hasDiscovery: boolean;
-  readonly #votes = new Map<Endpoint, Membership>();
-  /** The endpoints that need no further query. */
-  readonly #confirmed = new Set<Endpoint>();
-  readonly #querying = new Set<Endpoint>();
-  readonly #waiters: (() => void)[] = [];
-  readonly #signals = new SignalGroups<() => void>((wake) => wake());
-  #chosen: Membership | undefined;
-  #timer: ReturnType<typeof setTimeout> | undefined;
-  #waitUntil = Infinity;
-  #queriedAt = -Infinity;
-  #intervalMs = QUERY_MS.min;
+  readonly #now: () => number;
+  readonly #votes: SeedVotes;
+  readonly #firstCalls = new ChoiceWait(() => this.#applyVotes());
+  /** Present with the option `discoverNodes`. */
+  readonly #discovery: Discovery | undefined;
+  /** Present with it, once the first choice is made. */
+  #refreshes: RefreshSchedule | undefined;
+  #state: State;
+  /** A call has failed before the members were known. */
+  #awaitsMembers = false;
+  /** Those of the last refresh, which are not reported again while they last. */
+  #problems: readonly string[] = [];
 
-  constructor(endpoints: EndpointSet, { discoverNodes }: { readonly discoverNodes: boolean }) {
+  constructor(
+    { discoverNodes }: { readonly discoverNodes: boolean },
+    { endpoints, now }: { readonly endpoints: EndpointSet; readonly now: () => number },
+  ) {
     this.#endpoints = endpoints;
-    this.#hasDiscovery = discoverNodes;
-    this.isMade = endpoints.seeds.length === 1;
+    this.#now = now;
+    this.#votes = new SeedVotes(endpoints, () => this.#countVotes());
+    this.#discovery = discoverNodes ? new Discovery(endpoints) : undefined;
+    this.#state = { name: endpoints.seeds.length === 1 ? "unchecked" : "choosing" };
+    if (this.isMade && this.#discovery) this.#startDiscovery(this.#discovery, undefined);
+  }
+
+  /** Whether calls may be sent. Until then, they must `wait`. */
+  get isMade(): boolean {
+    return this.#state.name !== "choosing";
   }
 
   /** Resolves when the first choice is made, or the signal aborts. */
   async wait(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     if (signal?.aborted === true) return;
     this.poll();
-    this.#limitWait(Math.min(WAIT.msMax, WAIT.share * timeoutMs));
-    await new Promise<void>((resolve) => {
-      const wake = (): void => {
-        if (signal) this.#signals.delete(signal, wake);
-        resolve();
-      };
-      this.#waiters.push(wake);
-      if (signal) this.#signals.add(signal, wake);
-    });
+    this.#firstCalls.limit(Math.min(WAIT.msMax, WAIT.share * timeoutMs));
+    await this.#firstCalls.join(signal);
   }
 
   /** Starts the queries that are due. Call it before each request. */
   poll(): void {
-    const { seeds } = this.#endpoints;
-    if (this.#confirmed.size === seeds.length || this.#isOver) return;
-    if (now() < this.#queriedAt + this.#intervalMs) return;
-    this.#queriedAt = now();
-    this.#intervalMs = Math.min(2 * this.#intervalMs, QUERY_MS.max);
-    for (const seed of seeds)
-      if (!this.#confirmed.has(seed) && !this.#querying.has(seed)) void this.#query(seed);
+    if (this.#refreshes !== undefined) this.#refreshes.poll();
+    else if (this.#state.name !== "unchecked") this.#votes.poll();
   }
 
   /** A node has rejected a request because it belongs to another cluster. */
   refused(): void {
-    this.#confirmed.clear();
-    this.#intervalMs = QUERY_MS.min;
-    this.poll();
+    if (this.#state.name === "voting") this.#votes.doubtAll();
   }
 
-  /** A sole address may be moved to another site on purpose. */
-  get #isOver(): boolean {
-    const { seeds, isClosed } = this.#endpoints;
-    return this.isMade && (this.#hasDiscovery || seeds.length === 1 || isClosed);
+  /** A request has reached no node of the cluster, so the members may have changed. */
+  missed(): void {
+    this.#awaitsMembers = this.#discovery?.knowsMembers === false;
+    this.#refreshes?.refreshSoon();
   }
 
-  async #query(seed: Endpoint): Promise<void> {
-    const headers = { ...this.#endpoints.authorization, "user-agent": PROBE_AGENT };
-    this.#querying.add(seed);
-    const response = await probe(seed.probePool, "/v1/cluster", headers);
-    this.#querying.delete(seed);
-    if (this.#isOver) return;
-    const vote = response && membershipIn(response);
-    // A node that starts on an empty disk has yet to learn its cluster's identity.
-    if (vote?.identity !== undefined || vote?.isReady === true) this.#votes.set(seed, vote);
-    // A proxy does not say what is behind it.
-    const isOpaque = response && !vote && response.status < 429;
-    if (isOpaque) this.#votes.delete(seed);
-    if (isOpaque || vote?.identity !== undefined) this.#confirmed.add(seed);
-    this.#choose();
+  /** A node has responded. If the cluster has just come up, this may be the program's last call for a long time. */
+  reached(): void {
+    if (!this.#awaitsMembers) return;
+    this.#awaitsMembers = false;
+    this.#refreshes?.refreshNow();
   }
 
-  /** Of clusters with equal votes, the larger wins, then the current one, then that of the earlier endpoint. */
-  #choose(): void {
-    const { seeds } = this.#endpoints;
-    const votes = seeds.flatMap((seed) => this.#votes.get(seed) ?? []);
-    const count = (vote?: Membership): number => votes.filter((each) => agree(each, vote)).length;
-    const isCurrent = (vote: Membership): number =>
-      Number(this.isMade && agree(vote, this.#chosen));
-    const [best] = votes.toSorted(
-      (a, b) =>
-        count(b) - count(a) || b.members.length - a.members.length || isCurrent(b) - isCurrent(a),
-    );
-    // The endpoints may be both sites of a mirror, where a write finds the source by trying them all.
-    const areSites = best?.hasMirrors && votes.some((it) => it.hasMirrors && !agree(it, best));
-    this.#chosen = areSites ? undefined : best;
-    if (this.isMade || 2 * count(best) > seeds.length || this.#querying.size === 0) this.#apply();
+  /** A request that names the cluster has been served. */
+  served(): void {
+    if (this.#state.name === "absent") this.#follow(this.#state.cluster);
+    this.reached();
+  }
+
+  get #cluster(): string | undefined {
+    return "cluster" in this.#state ? this.#state.cluster : undefined;
+  }
+
+  #countVotes(): void {
+    if (this.#state.name === "voting" && !this.#endpoints.isClosed) this.#applyVotes();
+    if (this.#state.name !== "choosing") return;
+    const { all, isQuerying, hasConfirmed } = this.#votes;
+    const winner = winnerOf(all);
+    const hasMajority = winner && 2 * votesFor(winner, all) > this.#endpoints.seeds.length;
+    if (hasMajority === true || !isQuerying) this.#applyVotes();
     // A stray node is usually a cluster of one, so its response does not shorten the wait.
-    else if (best ? best.members.length > 1 : this.#confirmed.size > 0)
-      this.#limitWait(WAIT.graceMs);
+    else if (winner ? winner.members.length > 1 : hasConfirmed)
+      this.#firstCalls.limit(WAIT.graceMs);
   }
 
-  #limitWait(ms: number): void {
-    if (now() + ms >= this.#waitUntil) return;
-    this.#waitUntil = now() + ms;
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#apply(), ms);
+  #applyVotes(): void {
+    const votes = this.#votes.all;
+    const winner = winnerOf(votes, this.#cluster);
+    // The seeds may be both sites of a mirror, where a write finds the source by trying them all.
+    const areSites = winner?.hasMirrors && votes.some((it) => it.hasMirrors && !agree(it, winner));
+    const chosen = areSites ? undefined : winner;
+    if (this.#discovery === undefined) {
+      this.#state = { name: "voting", cluster: chosen && clusterOf(chosen) };
+      this.#endpoints.pin(chosen?.identity);
+      this.#endpoints.use(this.#endpoints.seeds.filter((seed) => this.#admit(seed, chosen)));
+    } else {
+      this.#startDiscovery(this.#discovery, chosen?.identity);
+      this.poll();
+    }
+    this.#firstCalls.end();
   }
 
-  #apply(): void {
-    const [endpoints, chosen] = [this.#endpoints, this.#chosen];
-    if (chosen || !this.#hasDiscovery) endpoints.pin(chosen?.identity);
-    if (!this.#hasDiscovery) endpoints.use(endpoints.seeds.filter((seed) => this.#admit(seed)));
-    this.isMade = true;
-    clearTimeout(this.#timer);
-    for (const wake of this.#waiters.splice(0)) wake();
-  }
-
-  /** An endpoint that is left out is queried until it returns to the cluster. */
-  #admit(seed: Endpoint): boolean {
-    const [vote, chosen] = [this.#votes.get(seed), this.#chosen];
+  /** A seed that is left out is queried until it returns to the cluster. */
+  #admit(seed: Endpoint, chosen: Membership | undefined): boolean {
+    const vote = this.#votes.of(seed);
     if (vote === undefined || chosen === undefined || agree(vote, chosen)) return true;
-    this.#confirmed.delete(seed);
+    this.#votes.doubt(seed);
     if (seed.isInUse && vote.identity && chosen.identity) {
       const warning = `${seed.url} last responded as cluster ${vote.identity}; calls go only to cluster ${chosen.identity}`;
       process.emitWarning(warning, { code: "QUORATE_OTHER_CLUSTER" });
     }
     return false;
   }
-}
 
-function agree(a: Membership, b: Membership | undefined): boolean {
-  return a.clusterId === b?.clusterId && a.identity === b.identity;
+  #startDiscovery(discovery: Discovery, cluster: string | undefined): void {
+    this.#refreshes = new RefreshSchedule(() => this.#refresh(discovery), this.#now);
+    this.#follow(cluster);
+  }
+
+  #follow(cluster: string | undefined): void {
+    this.#state = cluster === undefined ? { name: "searching" } : { name: "following", cluster };
+    this.#endpoints.pin(cluster);
+  }
+
+  /** Never rejects. @returns whether all seeds belong to the cluster, and `Discovery` has found all its members */
+  async #refresh(discovery: Discovery): Promise<boolean> {
+    if (this.#endpoints.isClosed) return true;
+    const problems: string[] = [];
+    const reports = await this.#review(discovery, problems);
+    const cluster = this.#cluster;
+    const foreign = reports.filter((it) => isOfOtherCluster(it, cluster)).map((it) => it.endpoint);
+    const seeds = this.#endpoints.seeds.filter((seed) => !foreign.includes(seed));
+    for (const { url } of this.#endpoints.seeds.filter((seed) => foreign.includes(seed)))
+      problems.push(`${url} is no node of cluster ${cluster}, and gets no calls`);
+    this.#endpoints.use([...seeds, ...discovery.found]);
+    const hasAllMembers = await discovery.update(reports, { cluster, problems });
+    // While there was no other endpoint, the foreign seeds have got the calls.
+    this.#endpoints.use([...seeds, ...discovery.found]);
+    if (!this.#endpoints.isClosed) this.#warn(problems);
+    return hasAllMembers && foreign.length === 0;
+  }
+
+  /** Queries all endpoints, and changes the state as their reports demand. */
+  async #review(discovery: Discovery, problems: string[]): Promise<readonly Report[]> {
+    const endpoints = this.#endpoints;
+    const queryAll = (): Promise<readonly Report[]> =>
+      Promise.all(
+        [...endpoints.seeds, ...discovery.found].map((it) => queryCluster(it, endpoints)),
+      );
+    let reports = await queryAll();
+    this.#noteAbsence(reports);
+    if (this.#isReplaced(reports)) {
+      problems.push(`no node of cluster ${this.#cluster} responds; starting again from the seeds`);
+      this.#follow(undefined);
+      discovery.clear();
+      reports = await queryAll();
+    }
+    // A cluster that was known by its name may have got its identity since.
+    const known = this.#cluster;
+    const votes = reports
+      .flatMap(({ status }) => status ?? [])
+      .filter(({ clusterId }) => known === undefined || clusterId === known);
+    const winner = votes.some((vote) => clusterOf(vote) === known) ? undefined : winnerOf(votes);
+    if (winner !== undefined) this.#follow(clusterOf(winner));
+    return reports;
+  }
+
+  #noteAbsence(reports: readonly Report[]): void {
+    const cluster = this.#cluster;
+    if (cluster === undefined) return;
+    if (reports.some((report) => isSignOfLife(report, cluster))) this.#follow(cluster);
+    else if (this.#state.name === "following")
+      this.#state = { name: "absent", cluster, since: this.#now() };
+  }
+
+  /** Whether another cluster has taken the absent one's place, for example one that was restored from its backup. */
+  #isReplaced(reports: readonly Report[]): boolean {
+    if (this.#state.name !== "absent") return false;
+    const { cluster, since } = this.#state;
+    if (reports.every((report) => isOfOtherCluster(report, cluster))) return true;
+    // The seed may also be a proxy, which does not say what is behind it.
+    const { seeds } = this.#endpoints;
+    const successors = reports
+      .slice(0, seeds.length)
+      .filter((report) => report.error !== undefined || isOfOtherCluster(report, cluster));
+    return 2 * successors.length > seeds.length && this.#now() - since >= ABSENCE_MS;
+  }
+
+  #warn(problems: readonly string[]): void {
+    for (const problem of problems.filter((each) => !this.#problems.includes(each)))
+      process.emitWarning(`discoverNodes: ${problem}`, { code: "QUORATE_DISCOVERY" });
+    this.#problems = problems;
+  }
 }

@@ -27,7 +27,7 @@ export function routesIn({ status, body }: HttpResponse): NodeRoutes | undefined
   return { node, cluster, direct: direct === true, members, partitionSegments, reads, writes };
 }
 
-/** What discovery needs of a node's cluster status. */
+/** What the client needs of a node's cluster status. */
 export interface Membership {
   readonly node: string;
   readonly clusterId: string;

@@ -8,7 +8,6 @@ import { attemptSignal, changesCluster, isWrite, type Call, type Interpreted } f
 import type { Outcomes } from "./progress.ts";
 import type { AttemptEnd, CallQueue, Reservation } from "./call-queue.ts";
 import type { ClusterChoice } from "../endpoints/cluster-choice.ts";
-import type { Discovery } from "../endpoints/discovery.ts";
 import type { Endpoint, EndpointSet } from "../endpoints/endpoints.ts";
 import { exchange, type Exchanged, type HttpRequest } from "../endpoints/exchange.ts";
 import type { HealthChecks } from "../endpoints/health-checks.ts";
@@ -25,8 +24,6 @@ export interface CallContext {
   readonly queue: CallQueue;
   readonly budget: RetryBudget;
   readonly outage: Outage;
-  /** Present with the option `discoverNodes`. */
-  readonly discovery: Discovery | undefined;
   readonly modules: ClientModules;
   /** For one bucket of a client with `sites`: the header that makes a read-only or unexpected site refuse the request. */
   readonly condition?: Readonly<Record<string, string>>;
@@ -54,6 +51,15 @@ export interface Failed extends Refusal {
   readonly unsent: boolean;
   /** See {@link Exchanged}. */
   readonly isLocal?: boolean;
+}
+
+/** A call's finished attempt, in a request of its own or as part of a batch. */
+export interface Attempt<T> {
+  readonly kind: "single" | "coalesced";
+  readonly endpoint: Endpoint;
+  readonly sentAt: number;
+  /** undefined: the call had no effect, and this does not count as an attempt. */
+  readonly result: { readonly value: T } | Failed | undefined;
 }
 
 export const ATTEMPT_TIMEOUT_MIN_MS = 1_000;
@@ -110,7 +116,7 @@ export async function attemptAt<T>(
   { timeoutMs, nth, canFailOver, calls = 1, errorsIn }: AttemptPlan<T>,
   callContext: CallContext,
 ): Promise<{ readonly value: T } | Failed> {
-  const { endpoints, cluster, health, discovery, condition, limits } = callContext;
+  const { endpoints, cluster, health, condition, limits } = callContext;
   const { signal } = call;
   const from = begin();
   let ended: AttemptEnd["end"] = "unsent";
@@ -118,7 +124,6 @@ export async function attemptAt<T>(
   try {
     signal?.throwIfAborted();
     const request = requestOf(call, { timeoutMs, attempt: nth });
-    discovery?.poll();
     cluster.poll();
     health.poll();
     const headers = condition ? { ...endpoints.headers, ...condition } : endpoints.headers;
@@ -156,7 +161,7 @@ export async function attemptAt<T>(
     if (exchanged.kind !== "responded" || codes.some((code) => NODE_LOCAL_ERRORS.has(code))) {
       endpoints.failed(endpoint);
     }
-    if (exchanged.kind !== "responded") discovery?.missed();
+    if (exchanged.kind !== "responded") cluster.missed();
     if (exchanged.kind !== "responded" && exchanged.timedOut) ended = "silent";
     if (errors.some(isUserRateLimit) || codes.includes("overloaded")) ended = "overloaded";
     return result;
@@ -179,7 +184,7 @@ function isUnavailable({ code, data }: KvError): boolean {
 function noteResponse(
   response: HttpResponse,
   { endpoint, from }: { readonly endpoint: Endpoint; readonly from: number },
-  { endpoints, cluster, outage, discovery }: CallContext,
+  { endpoints, cluster, outage }: CallContext,
 ): boolean {
   const refusal = response.status >= 429 ? refusalOf(response) : undefined;
   if (refusal?.error.data.reason === "other-cluster") {
@@ -189,14 +194,14 @@ function noteResponse(
   }
   if (refusal?.reachedNoNode === true) {
     endpoints.failed(endpoint, gatewayWaitMs(refusal.error));
-    discovery?.missed();
+    cluster.missed();
     return false;
   }
   if (refusal?.error.code === "rate-limited")
     endpoints.rateLimited(endpoint, refusal.error.data.retryAfterMs);
   outage.end(from);
-  if (response.status < 300) discovery?.served();
-  else discovery?.reached();
+  if (response.status < 300) cluster.served();
+  else cluster.reached();
   return true;
 }
 

@@ -11,7 +11,6 @@ import { isWrite, pathOf, type Call, type HoldRequest, type Performed } from "./
 import { CallOrder, type Company } from "./call-order.ts";
 import { CallQueue } from "./call-queue.ts";
 import { ClusterChoice } from "../endpoints/cluster-choice.ts";
-import { Discovery } from "../endpoints/discovery.ts";
 import { EndpointSet } from "../endpoints/endpoints.ts";
 import { exchange } from "../endpoints/exchange.ts";
 import { HealthChecks } from "../endpoints/health-checks.ts";
@@ -70,21 +69,9 @@ export class CallRunner {
       const router = new Router(limits, { endpoints, now });
       const outage = new Outage(() => queue.resume());
       const queue: CallQueue = new CallQueue(limits, { endpoints, router, outage, now });
-      const discovery = limits.discoverNodes ? new Discovery({ endpoints, now }) : undefined;
       const health = new HealthChecks(endpoints);
-      const cluster = new ClusterChoice(endpoints, limits);
-      return {
-        limits,
-        modules,
-        endpoints,
-        cluster,
-        health,
-        router,
-        queue,
-        budget,
-        outage,
-        discovery,
-      };
+      const cluster = new ClusterChoice(limits, { endpoints, now });
+      return { limits, modules, endpoints, cluster, health, router, queue, budget, outage };
     });
     this.#callContext = this.#contexts[0] as CallContext;
     this.#sites = sites.length > 1 ? new Sites(this.#contexts) : undefined;
@@ -180,11 +167,12 @@ export class CallRunner {
     checkOptions(options);
     const { timeoutMs = this.#callContext.limits.timeoutMs, signal } = options;
     signal?.throwIfAborted();
-    const { endpoints, discovery, outage, modules } = this.#callContext;
+    const { endpoints, cluster, outage, limits, modules } = this.#callContext;
     const { priorityPool: pool, url: origin } = endpoints.named(url);
     const request = { method: "GET", path, headers: {}, body: undefined } as const;
     this.#checkOpen();
-    discovery?.poll();
+    // This request needs no choice of a cluster, but a client that makes no others must still find the members.
+    if (limits.discoverNodes) cluster.poll();
     const sentAt = modules.now();
     // The caller asks about this endpoint, whichever cluster it belongs to.
     const exchanged = await this.#tracked(
@@ -192,12 +180,12 @@ export class CallRunner {
     );
     signal?.throwIfAborted();
     if (exchanged.kind !== "responded") {
-      discovery?.missed();
+      cluster.missed();
       throw connectionError(origin, exchanged.cause);
     }
     if (exchanged.response.status === 200) {
       outage.end(sentAt);
-      discovery?.reached();
+      cluster.reached();
     }
     return read(exchanged.response);
   }

@@ -1,11 +1,10 @@
 import { READS } from "../../core/batch-order.ts";
 import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
 import { RECENT_MAX } from "../../core/version/recent-writes.ts";
-import type { Endpoint } from "../endpoints/endpoints.ts";
 import type { CallContext } from "./attempt.ts";
 import type { Call } from "./call.ts";
 import { BATCH_BYTES_MAX } from "./call-groups.ts";
-import type { BatchMember, CoalescedAttempt } from "./call-queue.ts";
+import type { BatchMember, BatchReservation, CoalescedAttempt, Reservation } from "./call-queue.ts";
 import type { KeyQueue } from "./key-queue.ts";
 
 /** A node performs a run's writes one by one. Together they should take no more than this share of their timeout. */
@@ -22,12 +21,6 @@ export interface CarriedAttempt extends CoalescedAttempt<unknown> {
 export interface Passenger {
   readonly call: Call<unknown>;
   attempt: Promise<CarriedAttempt> | undefined;
-}
-
-export interface Run {
-  readonly followers: readonly BatchMember[];
-  /** Whether the node must apply the calls one after the other. */
-  readonly needsOrder: boolean;
 }
 
 /**
@@ -63,14 +56,17 @@ export class KeyRun {
   }
 
   /**
-   * Takes the calls that wait now. The caller must send them, and settle each.
-   * @returns undefined if there are none
+   * Adds the calls that wait now to the leader's request, if its endpoint takes a batch. The caller must send them, and
+   * settle each.
    */
-  take(context: CallContext, { batching, calls }: Endpoint): Run | undefined {
+  board(reservation: Reservation, context: CallContext): Reservation | BatchReservation {
+    const { batching, calls, cooldownMs } = reservation.endpoint;
+    if (this.#leader.signal?.aborted === true || cooldownMs > 0 || !batching.allows("writes"))
+      return reservation;
     const passengers = this.#passengers(batching.takesOrder)
       .take(Math.max(0, calls.available))
       .toArray();
-    if (passengers.length === 0) return undefined;
+    if (passengers.length === 0) return reservation;
     const followers = passengers.map((passenger): BatchMember => {
       const { promise, resolve, reject } = Promise.withResolvers<CarriedAttempt>();
       // Nobody awaits it before the call's turn.
@@ -80,7 +76,7 @@ export class KeyRun {
     });
     const beside = passengers.filter(({ call }) => this.#commutes(call)).length;
     this.#queue.markSent(this.#path, { count: passengers.length, beside });
-    return { followers, needsOrder: beside < passengers.length };
+    return { kind: "batch", reservation, followers, needsOrder: beside < passengers.length };
   }
 
   *#passengers(takesOrder: boolean): Generator<Passenger, void, undefined> {

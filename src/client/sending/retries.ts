@@ -5,11 +5,12 @@ import { gatewayWaitMs, isUserRateLimit, loopPauseMs } from "../responses/retry-
 import {
   isQuorumFailure,
   NODE_LOCAL_ERRORS,
+  type Attempt,
   type BucketSite,
   type CallContext,
   type Failed,
 } from "./attempt.ts";
-import { changesCluster, isWrite, type Call, type SharedStart } from "./call.ts";
+import { changesCluster, isWrite, type Call, type Performed, type SharedStart } from "./call.ts";
 
 /** Shared by all calls to save memory, because many may be queued. */
 const NONE: ReadonlySet<Endpoint> = new Set();
@@ -57,17 +58,34 @@ export class Retries {
   /** The gateways that have sent this call a `Retry-After`, and when it ends. */
   #heldUntil: Map<Endpoint, number> | undefined;
 
-  constructor(
-    call: Call<unknown>,
-    start: SharedStart,
-    context: CallContext,
-    bucketSite?: BucketSite,
-  ) {
+  constructor(call: Call<unknown>, context: CallContext, bucketSite?: BucketSite) {
     this.#bucketSite = bucketSite;
     this.#call = call;
-    this.#start = start;
+    this.#start = call.sharedStart ?? { begunAt: undefined };
     this.#context = context;
     this.mayBeApplied = call.isRetry === true;
+  }
+
+  /** When the timeout started: at the first attempt of the call, or of the update that it belongs to. */
+  get begunAt(): number | undefined {
+    return this.#start.begunAt;
+  }
+
+  /**
+   * Starts the timeout, less any wait for a site, unless an earlier attempt has.
+   * @returns how much of it is left for an attempt that is sent then
+   */
+  begin(sentAt: number): number {
+    this.#start.begunAt ??= sentAt - this.waitedMs;
+    return this.#start.begunAt + this.#call.timeoutMs - sentAt;
+  }
+
+  /** Call it after each attempt. @returns the call's result, or undefined if it must {@link pauseAfter} the attempt */
+  settle<T>({ result, sentAt }: Attempt<T>): Performed<T> | undefined {
+    this.begin(sentAt);
+    if (result === undefined || !("value" in result)) return undefined;
+    const { attempt: attempts, mayBeApplied } = this;
+    return { value: result.value, attempts, mayBeApplied, sentAt };
   }
 
   /** The attempt number that the node sees. Nodes limit it, so a long wait must not raise it beyond a first retry's. */
@@ -130,7 +148,9 @@ export class Retries {
    * Waits until the next attempt is due, or the call's signal aborts.
    * @throws KvError if there is to be none
    */
-  async pauseAfter(failed: FailedAttempt): Promise<void> {
+  async pauseAfter({ kind, endpoint, sentAt, result }: Attempt<unknown>): Promise<void> {
+    if (result === undefined || "value" in result) return;
+    const failed = { ...result, endpoint, sentAt, isCoalesced: kind === "coalesced" };
     const { endpoints, outage, modules } = this.#context;
     const { isLongPoll = false, signal } = this.#call;
     const error = this.#record(failed);

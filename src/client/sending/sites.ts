@@ -259,10 +259,9 @@ function stateOf({ report, problem }: View): string {
  * @returns the first report, or why there is none
  */
 async function checkSite(site: CallContext, bucket: string): Promise<SiteReport | string> {
-  const { endpoints, cluster, discovery, outage, modules } = site;
+  const { endpoints, cluster, outage, modules } = site;
   if (!cluster.isMade) await cluster.wait(FIRST_CHECK_MS);
   cluster.poll();
-  discovery?.poll();
   const query = async (endpoint: Endpoint): Promise<SiteReport> => {
     const sentAt = modules.now();
     const path = `/v1/mirrors/${bucket}/replication`;
