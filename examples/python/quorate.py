@@ -55,6 +55,10 @@ class QuorateError(Exception):
     def __str__(self) -> str:
         return f"{self.problem.get('detail', '')} [{self.code}]"
 
+    def __repr__(self) -> str:
+        # Without `problem["key"]`, which may be a session id or a token.
+        return f"{type(self).__name__}({str(self)!r})"
+
 
 class OutcomeUnknown(QuorateError):
     """The write may have been applied, or still may be. Retry only with its `write_id`."""
@@ -360,7 +364,8 @@ class Bucket:
         lock = Lock(self._client, self._path(key), ttl, _bytes(value))
         try:
             if not lock._acquire(time.monotonic() + timeout):
-                problem = _problem("lock-held", f"{key!r} is still held after {timeout} s")
+                problem = _problem("lock-held", f"the lock is still held after {timeout} s")
+                problem["key"] = key
                 problem["outcome"] = "unknown" if lock._last_write.unknown else "not-applied"
                 raise LockHeld(problem)
             threading.Thread(target=lock._keep_renewing, daemon=True).start()
@@ -958,8 +963,8 @@ def _content_type(value: object) -> str:
 
 
 def _siblings_error(key: str | bytes) -> QuorateError:
-    detail = f"{key!r} has siblings; this client supports only lww and strong buckets"
-    return QuorateError({"code": "bucket-mode-unfit", "detail": detail})
+    detail = "a key has siblings; this client supports only lww and strong buckets"
+    return QuorateError({"code": "bucket-mode-unfit", "detail": detail, "key": key})
 
 
 def _problem(code: str, detail: str) -> dict[str, Any]:

@@ -21,7 +21,8 @@ export async function openClient(
   const { token = options.token, ...credentials } = await credentialsOf({ ...flags, tokenFile });
   try {
     return new client.KvClient(
-      { ...options, endpoints: endpointsOf(flags), ...credentials, token },
+      // The user has typed the keys, and reads the errors.
+      { ...options, endpoints: endpointsOf(flags), ...credentials, token, keysInErrors: true },
       { ...modules, plainErrors: true },
     );
   } catch (error) {

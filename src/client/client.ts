@@ -174,6 +174,7 @@ export class KvClient implements AsyncDisposable {
     this.#leases = new Leases(closing, {
       ...allModules,
       limits,
+      failures: this.#failures,
       hasSites: this.#runner.hasSites,
       wallNow: () => Date.now(),
       perform: async (call) => (await this.#runner.performOwn(call)).value,

@@ -1,5 +1,5 @@
 import { DEFAULT_BUCKET } from "../core/buckets/bucket.ts";
-import { excerpt, KvError, type ErrorData } from "../core/errors.ts";
+import { excerpt, KvError, type ErrorCode, type ErrorData } from "../core/errors.ts";
 import { copyOfKey, isTextOrBytes } from "./arguments.ts";
 import { SHARED_START, type CallOptions } from "./calls/call-options.ts";
 import { percentText } from "./calls/target.ts";
@@ -56,12 +56,7 @@ export class Failures {
     const named = new KvError(
       code,
       this.#plainErrors ? message : `${operation}${place}: ${message}`,
-      {
-        ...data,
-        ...more,
-        ...(bucket !== undefined && { bucket }),
-        ...(key !== undefined && this.#keysInErrors && { key }),
-      },
+      this.withKey({ ...data, ...more, ...(bucket !== undefined && { bucket }) }, key),
       cause === undefined ? undefined : { cause },
     );
     this.#named.add(named);
@@ -77,13 +72,38 @@ export class Failures {
     }
   }
 
+  /**
+   * Adds the property `key`. Without `keysInErrors` it is a getter that is not enumerable, so that a program can read it,
+   * but neither `JSON.stringify` nor any form of `util.inspect` shows it.
+   */
+  withKey<Holder extends object>(holder: Holder, key: Key | undefined): Holder {
+    if (key === undefined) return holder;
+    if (this.#keysInErrors) return Object.assign(holder, { key });
+    return Object.defineProperty(holder, "key", { get: () => key, configurable: true });
+  }
+
+  /** An error whose cause the client has found itself. */
+  about(
+    { bucket = DEFAULT_BUCKET, key }: { readonly bucket: string | undefined; readonly key: Key },
+    code: ErrorCode,
+    describe: (place: string) => string,
+    { cause, ...data }: ErrorData & ErrorOptions = {},
+  ): KvError {
+    const own = this.withKey({ ...data, bucket }, key);
+    const detail = describe(this.#keysInErrors ? quoted(key) : this.placeOf(bucket, key));
+    return new KvError(code, detail, own, cause === undefined ? undefined : { cause });
+  }
+
   /** `key 'a' in bucket 'b'` */
   placeOf(bucket: string, key: Key | undefined, prefix = ""): string {
     const inBucket = `in bucket ${excerpt(String(bucket))}`;
     if (key === undefined || !isTextOrBytes(key)) return inBucket;
     if (!this.#keysInErrors) return `${prefix}a key ${inBucket}`;
-    // A line break in a key could forge a line of the application's log.
-    const text = typeof key === "string" ? key.replace(/\p{Cc}/gu, encodeURI) : percentText(key);
-    return `${prefix}key ${excerpt(text)} ${inBucket}`;
+    return `${prefix}key ${quoted(key)} ${inBucket}`;
   }
+}
+
+/** A line break in a key could forge a line of the application's log. */
+function quoted(key: Key): string {
+  return excerpt(typeof key === "string" ? key.replace(/\p{Cc}/gu, encodeURI) : percentText(key));
 }

@@ -303,9 +303,7 @@ export class JsonBucket<T = unknown> {
         cause instanceof RangeError && roundedIntegerIn(contents.map((it) => it.text()).join());
       const problem = rounded ? `has ${rounded}, which would be rounded` : "is not JSON";
       const advice = "read its text with the client's get()";
-      throw new TypeError(`${this.#failures.placeOf(this.name, key)} ${problem}: ${advice}`, {
-        cause,
-      });
+      throw this.#unreadable(key, `${problem}: ${advice}`, { cause });
     }
   }
 
@@ -315,8 +313,11 @@ export class JsonBucket<T = unknown> {
     const merged = this.#merge?.(values);
     if (merged !== undefined && merged !== null && !(merged instanceof Promise)) return merged;
     const advice = "pass jsonBucket() a synchronous merge function that returns one value";
-    throw new TypeError(
-      `${this.#failures.placeOf(this.name, key)} has ${values.length} siblings: ${advice}`,
-    );
+    throw this.#unreadable(key, `has ${values.length} siblings: ${advice}`);
+  }
+
+  #unreadable(key: Key, problem: string, options?: ErrorOptions): TypeError {
+    const error = new TypeError(`${this.#failures.placeOf(this.name, key)} ${problem}`, options);
+    return this.#failures.withKey(error, key);
   }
 }

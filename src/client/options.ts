@@ -59,7 +59,10 @@ export interface ClientOptions {
    * `isRetry: true`. By default any such id may be a retry, which needs the replicas' write history.
    */
   readonly exclusiveWriteIds?: boolean | undefined;
-  /** With false, errors of reads and writes omit the key, which may be personal data. Default true. */
+  /**
+   * Names the key in the messages of errors, and lets loggers see their `data.key`. Default false, because a key may be
+   * a session id or a token.
+   */
   readonly keysInErrors?: boolean | undefined;
   /**
    * Maximum concurrent calls per endpoint. Further calls are queued. Default: 64 connections, which carry up to 1,024
@@ -107,7 +110,7 @@ const FLAGS = {
   discoverNodes: false,
   ordered: true,
   exclusiveWriteIds: false,
-  keysInErrors: true,
+  keysInErrors: false,
 };
 type Flags = Readonly<typeof FLAGS>;
 

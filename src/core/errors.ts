@@ -154,7 +154,10 @@ export interface ErrorData {
   readonly index?: number;
   /** With `index`: an earlier attempt got this rejection. */
   readonly isReplay?: boolean;
-  /** The bucket and key of the call or operation that failed. A node sets them only together with `index`. */
+  /**
+   * The bucket and key of the call or operation that failed. A node sets them only together with `index`. In the
+   * client, `key` is not enumerable without the option `keysInErrors`.
+   */
   readonly bucket?: string;
   readonly key?: string | Uint8Array;
   /** The key's current ETag, after a failed precondition. */

@@ -246,7 +246,7 @@ function report<Result>(work: Promise<Result>, callback: Callback<Result> | unde
   void work.catch(throwWithoutId).then((result) => callback?.(null, result), callback);
 }
 
-/** Express logs a store's errors, and a session id is a credential. The client may be shared, so its options are no help. */
+/** Express logs a store's errors, and a session id is a credential. A shared client may have `keysInErrors`. */
 function throwWithoutId(error: unknown): never {
   // Not `instanceof KvError`: the client may come from the other of the two packages.
   if (error instanceof Error && error.name === "KvError") {

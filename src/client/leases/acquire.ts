@@ -1,4 +1,4 @@
-import { excerpt, hasCode, KvError } from "../../core/errors.ts";
+import { hasCode, KvError } from "../../core/errors.ts";
 import type { WriteId } from "../../core/ids.ts";
 import { timestampOfEtag } from "../../core/version/etag.ts";
 import { gatewayWaitMs, loopPauseMs } from "../responses/retry-after.ts";
@@ -175,14 +175,15 @@ class Acquisition {
   #held(): KvError {
     const { ifHeld, timeoutMs } = this.#attempt;
     const waited = ifHeld === "fail" ? "" : ` after ${timeoutMs} ms of waiting`;
-    const detail = `${excerpt(this.#key.name)} has another holder${waited}`;
+    const describe = (key: string): string => `${key} has another holder${waited}`;
     // The revocation of a delayed attempt can fail, and the attempt may then take the key for one lease.
     const data = { outcome: "unknown", writeId: this.#writeId } as const;
-    return new KvError("lock-held", detail, this.#unknownSince === undefined ? {} : data);
+    return this.#key.error("lock-held", describe, this.#unknownSince === undefined ? {} : data);
   }
 }
 
-function tooSlow({ name, ttlMs }: LeaseKey): KvError {
-  const detail = `the cluster responds too slowly for a lease of ${ttlMs} ms on ${excerpt(name)}; raise its length`;
-  return new KvError("write-unavailable", detail);
+function tooSlow(key: LeaseKey): KvError {
+  const describe = (place: string): string =>
+    `the cluster responds too slowly for a lease of ${key.ttlMs} ms on ${place}; raise its length`;
+  return key.error("write-unavailable", describe);
 }

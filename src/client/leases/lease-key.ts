@@ -1,11 +1,12 @@
 import { WAITING_VALUE_BYTES_MAX } from "../../core/buckets/bucket.ts";
 import { utf8 } from "../../core/encoding/bytes.ts";
-import { hasCode, KvError } from "../../core/errors.ts";
+import { hasCode, KvError, type ErrorCode, type ErrorData } from "../../core/errors.ts";
 import { parseWriteId, type WriteId } from "../../core/ids.ts";
 import type { PutOptions } from "../calls/call-options.ts";
 import { contentOf, type Value } from "../calls/content.ts";
 import { targetOf } from "../calls/target.ts";
 import { deleteCall, putCall } from "../calls/write-call.ts";
+import type { Failures } from "../failures.ts";
 import type { ClientLimits, ClientModules } from "../options.ts";
 import { interpretReading, UNTYPED } from "../responses/reading.ts";
 import type { Call } from "../sending/call.ts";
@@ -17,6 +18,7 @@ export interface LeaseModules extends ClientModules {
   /** Milliseconds on the wall clock, which also runs while the machine is suspended. */
   readonly wallNow: () => number;
   readonly limits: ClientLimits;
+  readonly failures: Failures;
   readonly hasSites?: boolean;
   /** Performs a call, even while the client closes. */
   readonly perform: <T>(call: Call<T>) => Promise<T>;
@@ -68,6 +70,16 @@ export class LeaseKey {
     this.ttlMs = Math.ceil((options.ttlSeconds ?? usual) * 1000);
     this.#contentType = contentType;
     this.#modules = modules;
+  }
+
+  /** @param describe receives the words for this key, which may withhold its name */
+  error(
+    code: ErrorCode,
+    describe: (place: string) => string,
+    details?: ErrorData & ErrorOptions,
+  ): KvError {
+    const address = { bucket: this.bucket, key: this.name };
+    return this.#modules.failures.about(address, code, describe, details);
   }
 
   newWriteId(): WriteId {

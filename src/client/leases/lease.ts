@@ -1,4 +1,4 @@
-import { excerpt, hasCode, KvError, messageOf } from "../../core/errors.ts";
+import { hasCode, KvError, messageOf } from "../../core/errors.ts";
 import type { WriteId } from "../../core/ids.ts";
 import { loopPauseMs } from "../responses/retry-after.ts";
 import { FAILOVER_PAUSE_MS, isFailover, isTemporary } from "./lease-errors.ts";
@@ -212,8 +212,8 @@ export class HeldLease implements Lease {
 
   #lose(why: string, cause: unknown): void {
     if (this.signal.aborted) return;
-    const detail = `the lease on ${excerpt(this.#key.name)} was lost: ${why}`;
-    this.#ended.abort(new KvError("lease-lost", detail, {}, { cause }));
+    const describe = (key: string): string => `the lease on ${key} was lost: ${why}`;
+    this.#ended.abort(this.#key.error("lease-lost", describe, { cause }));
     if (this.#released === undefined) this.#modules.onFinished();
   }
 }

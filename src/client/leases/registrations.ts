@@ -1,5 +1,4 @@
 import { DEFAULT_BUCKET } from "../../core/buckets/bucket.ts";
-import { excerpt, KvError } from "../../core/errors.ts";
 import type { Attempt } from "./acquire.ts";
 import type { LeaseKey, LeaseModules } from "./lease-key.ts";
 import type { HeldLease } from "./lease.ts";
@@ -60,8 +59,9 @@ export class Registrations {
       return this.#replace(key, { ...limits, timeoutMs: deadline - now() });
     }
     signal?.throwIfAborted();
-    const detail = `an earlier call to register ${excerpt(key.name)} did not finish within ${timeoutMs} ms; nothing was sent`;
-    throw new KvError("write-unavailable", detail);
+    const describe = (place: string): string =>
+      `an earlier call to register ${place} did not finish within ${timeoutMs} ms; nothing was sent`;
+    throw key.error("write-unavailable", describe);
   }
 
   /** The earlier registration ends only after the write, so the instance stays listed throughout. */
@@ -79,8 +79,9 @@ export class Registrations {
     registration.signal.addEventListener("abort", () => {
       if (this.#current.get(id) === registration) this.#current.delete(id);
     });
-    const detail = `the registration of ${excerpt(key.name)} was replaced by a later one`;
-    if (replaced !== undefined) track(replaced.end(new KvError("lease-lost", detail)));
+    const describe = (place: string): string =>
+      `the registration of ${place} was replaced by a later one`;
+    if (replaced !== undefined) track(replaced.end(key.error("lease-lost", describe)));
     return registration;
   }
 }

@@ -1,6 +1,6 @@
 import { DEFAULT_BUCKET } from "../../core/buckets/bucket.ts";
 import { compareBytes, utf8 } from "../../core/encoding/bytes.ts";
-import { KvError } from "../../core/errors.ts";
+import { KvError, type ErrorData } from "../../core/errors.ts";
 import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
 import {
   checkNames,
@@ -418,6 +418,9 @@ class Deletion {
     const { writeId: _ofOneKey, ...data } = cause.data;
     const outcome = deleted + unknown > 0 ? "unknown" : "not-applied";
     const detail = `${cause.message} (deletes: ${deleted} acknowledged, ${failed} failed, ${unknown} of unknown outcome)`;
-    return new KvError(cause.code, detail, { ...data, outcome }, { cause });
+    // The spread has left out a key that is hidden from loggers.
+    const key = Object.getOwnPropertyDescriptor(cause.data, "key");
+    const own = Object.defineProperties<ErrorData>({ ...data, outcome }, key ? { key } : {});
+    return new KvError(cause.code, detail, own, { cause });
   }
 }

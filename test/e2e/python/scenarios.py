@@ -227,6 +227,8 @@ def test_transaction() -> None:
     with raises(CounterLimit, "counter-limit") as raised:
         order.increment(app, "stock", -3, minimum=0).commit()
     equal(raised.exception.problem["index"], 2)
+    equal(raised.exception.problem["key"], "stock")
+    assert "stock" not in f"{raised.exception} {raised.exception!r}"
     with raises(ConditionFailed, "condition-unmet"):
         client.transaction().check(app, "cart", None).commit()
     equal(client.transaction().check(app, "none", None).commit(), None)
@@ -371,7 +373,7 @@ def test_renewal() -> None:
             etags.add(next(feed).etag)
         entry = app.get("renewed")
         assert entry and entry.content_type.endswith(f"; lease=60; token={lock.token}")
-        with raises(LockHeld, "renewed"):
+        with raises(LockHeld, "the lock is still held"):
             app.lock("renewed", timeout=0)
         lock.check()
         app.delete("renewed")

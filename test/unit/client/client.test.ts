@@ -119,7 +119,7 @@ describe("unexpected responses", () => {
     const error = await errorOf(client.get("k"));
     expect(error.code).toBe("answer-invalid");
     expect(error.message).toBe(
-      "get of key 'k' in bucket 'default': status 404, text/html: <h1>Not found</h1>",
+      "get of a key in bucket 'default': status 404, text/html: <h1>Not found</h1>",
     );
     expect(node.requests).toHaveLength(1);
     await client.close();
@@ -170,7 +170,7 @@ describe("unexpected responses", () => {
     expect(await errorOf(client.put("k", "v"))).toMatchObject({
       code: "answer-invalid",
       message:
-        "put of key 'k' in bucket 'default': the response has the unknown error code 'too-new': of the future",
+        "put of a key in bucket 'default': the response has the unknown error code 'too-new': of the future",
       outcome: "not-applied",
     });
     await client.close();

@@ -101,7 +101,9 @@ test.for(READS)(
   async ([, read]) => {
     const { client } = await connect(servesSiblings("1", "2"));
     expect(await read(client.jsonBucket("b", { merge }))).toBe(3);
-    await expect(read(client.jsonBucket("b"))).rejects.toThrow("'k' in bucket 'b' has 2 siblings");
+    await expect(read(client.jsonBucket("b"))).rejects.toThrow(
+      "a key in bucket 'b' has 2 siblings",
+    );
   },
 );
 
@@ -110,7 +112,7 @@ test.for(READS)(
   async ([, read]) => {
     const { client } = await connect(servesSiblings("1", "<html>"));
     await expect(read(client.jsonBucket("b", { merge }))).rejects.toThrow(
-      "key 'k' in bucket 'b' is not JSON",
+      "a key in bucket 'b' is not JSON",
     );
   },
 );

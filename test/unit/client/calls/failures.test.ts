@@ -10,7 +10,7 @@ import { errorOf } from "../support.ts";
 const [KEY, bucket] = ["ada@example.org", "emails"];
 
 async function connect(
-  keysInErrors: boolean,
+  keysInErrors: true | undefined,
   behaviour: Behaviour = () => problem("forbidden", { index: 0 }),
 ) {
   const node = await FakeNode.open(behaviour);
@@ -20,6 +20,11 @@ async function connect(
     await node[Symbol.asyncDispose]();
   });
   return client;
+}
+
+/** All that a logger may print of an error. */
+function logged(error: unknown): string {
+  return inspect(error, { depth: null, showHidden: true }) + JSON.stringify(error);
 }
 
 const CALLS = Object.entries<(kv: KvClient) => Promise<unknown>>({
@@ -41,15 +46,32 @@ test.for(CALLS)(
     expect(error.message).toBe(`${name} of key '${KEY}' in bucket 'emails': about forbidden`);
     expect(error.data).toMatchObject({ bucket, key: KEY });
     expect(error.stack).toContain("registerUser");
-    const logged = inspect(await errorOf(registerUser(await connect(false))), { depth: 9 });
-    expect(logged).toContain(`${name} of a key in bucket 'emails'`);
-    expect(logged).not.toContain("ada@");
+    const usual = await errorOf(registerUser(await connect(undefined)));
+    expect(logged(usual)).toContain(`${name} of a key in bucket 'emails'`);
+    expect(logged(usual)).not.toContain("ada@");
+    expect(usual.data.key).toBe(KEY);
   },
 );
 
-test("keysInErrors also covers a stored value that is not JSON", async () => {
-  const kv = await connect(false, () => found("{"));
-  await expect(kv.jsonBucket(bucket).get(KEY)).rejects.toThrow(/^a key in bucket 'emails' is not/);
+test("the error about a stored value that is not JSON hides the key from loggers", async () => {
+  const kv = await connect(undefined, () => found("{"));
+  const error: unknown = await kv
+    .jsonBucket(bucket)
+    .get(KEY)
+    .catch((thrown: unknown) => thrown);
+  expect(logged(error)).toMatch(/^TypeError: a key in bucket 'emails' is not JSON/);
+  expect(logged(error)).not.toContain("ada@");
+  expect(error).toHaveProperty("key", KEY);
+});
+
+test.for([
+  [undefined, "a key in bucket 'emails'"],
+  [true, `'${KEY}'`],
+] as const)("with keysInErrors: %s, a held lock is %s", async ([keysInErrors, place]) => {
+  const kv = await connect(keysInErrors, () => problem("condition-unmet"));
+  const error = await errorOf(kv.lock(KEY, { bucket, timeoutMs: 1 }));
+  expect(error.message).toBe(`${place} has another holder after 1 ms of waiting`);
+  expect([error.data.key, logged(error).includes("ada@")]).toEqual([KEY, keysInErrors === true]);
 });
 
 test("an error has the key as it was at the call, without control characters", async () => {

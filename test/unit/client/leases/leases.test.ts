@@ -6,6 +6,7 @@ import { EventEmitter, getEventListeners, once } from "node:events";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { KvClient } from "../../../../src/client/client.ts";
+import { Failures } from "../../../../src/client/failures.ts";
 import { tokenOf } from "../../../../src/core/version/strong/lease-label.ts";
 import type { Lease } from "../../../../src/client/leases/lease.ts";
 import { Leases } from "../../../../src/client/leases/leases.ts";
@@ -30,6 +31,7 @@ class LeaseFixture {
   readonly leases = new Leases(this.#closing.signal, {
     ...MODULES,
     limits: limitsOf({ endpoints: [] }),
+    failures: new Failures({ keysInErrors: false, plainErrors: false }),
     now: () => this.clocks.monotonicMs,
     wallNow: () => this.clocks.wallMs,
     sleep: (ms, signal) =>

@@ -69,7 +69,7 @@ test("a rejection has the caller's own number of the operation, its bucket and i
   const builder = kv.transaction().check("a", null).put("a", "1").check("stock", null);
   const error = await errorOf(builder.increment("stock", { by: -1, min: 0 }).commit());
   expect(error.data).toMatchObject({ index: 3, bucket: "default", key: "stock" });
-  expect(error.message).toMatch(/^increment of key 'stock' in bucket 'default': operation 3 /);
+  expect(error.message).toMatch(/^increment of a key in bucket 'default': operation 3 /);
   expect(await texts("a")).toEqual([undefined]);
 });
 
