@@ -307,6 +307,7 @@ class Bucket:
         value: str | bytes | bytearray | memoryview,
         *,
         ttl: float | None = None,
+        keep_ttl: bool = False,
         lease: bool = False,
         content_type: str | None = None,
         if_match: str | EllipsisType = ...,
@@ -315,11 +316,13 @@ class Bucket:
     ) -> str:
         """Stores the value, and returns its ETag.
 
+        With `keep_ttl`, a key of a `strong` bucket keeps its expiry; `ttl` is then for a new key.
         `lease` needs a condition and a `ttl`, which no wall clock then ends early.
         """
         etag = _guard("if_match", if_match)
         request = _write("PUT", self._path(key), write_id, etag, if_absent=if_absent)
-        request.body, request.query = _bytes(value), {"ttl": ttl, "lease": lease or None}
+        request.body = _bytes(value)
+        request.query = {"ttl": ttl, "keepTtl": keep_ttl or None, "lease": lease or None}
         request.headers["Content-Type"] = content_type or _content_type(value)
         return self._client._call(request).etag
 
@@ -430,6 +433,7 @@ class Transaction:
         value: str | bytes | bytearray | memoryview,
         *,
         ttl: float | None = None,
+        keep_ttl: bool = False,
         content_type: str | None = None,
         if_match: str | EllipsisType = ...,
         if_absent: bool = False,
@@ -438,6 +442,7 @@ class Transaction:
             "value64": base64.b64encode(_bytes(value)).decode(),
             "contentType": content_type or _content_type(value),
             "ttl": ttl,
+            "keepTtl": keep_ttl or None,
         }
         etag = _guard("if_match", if_match)
         return self._add("put", {**bucket._address(key), **fields}, etag, if_absent)

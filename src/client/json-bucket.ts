@@ -32,6 +32,7 @@ import type { CountOptions } from "./prefix/scan.ts";
 import { contentsOf, type ReadResult, type SiblingContent } from "./responses/reading.ts";
 import type { TouchResult, WriteResult } from "./responses/results.ts";
 import { SCOPE, type Scope } from "./transactions/scope.ts";
+import { keepsTtl } from "./updating/keep-ttl.ts";
 import type { ChangeEvent } from "./updating/subscribe.ts";
 
 type Key = string | Uint8Array;
@@ -136,7 +137,7 @@ export class JsonBucket<T = unknown> {
 
   /**
    * Compare-and-set: writes only if the key is still as `getEntry` returned it, which includes being absent. Requires
-   * mode `strong`.
+   * mode `strong`. The key keeps its expiry, as in an `update`.
    * @throws KvError `condition-unmet` otherwise
    */
   async putIfUnchanged(
@@ -148,7 +149,10 @@ export class JsonBucket<T = unknown> {
     checkOptions(options, ["ifMatch", "ifAbsent"]);
     if (entry !== undefined && typeof entry?.etag !== "string")
       throw new TypeError(`putIfUnchanged takes the result of getEntry, not ${shown(entry)}`);
-    const condition = entry?.etag === undefined ? { ifAbsent: true } : { ifMatch: entry.etag };
+    const condition =
+      entry?.etag === undefined
+        ? { ifAbsent: true }
+        : { ifMatch: entry.etag, keepTtl: keepsTtl(options) };
     return this.put(key, value, { ...spreadable(options), ...condition });
   }
 

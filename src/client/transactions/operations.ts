@@ -5,6 +5,7 @@ import { contentOf } from "../calls/content.ts";
 import { copyOfBytes } from "../calls/copies.ts";
 import { keyBytes, targetOf } from "../calls/target.ts";
 import { textBytes } from "../text-bytes.ts";
+import { keepsTtl } from "../updating/keep-ttl.ts";
 
 export type Key = string | Uint8Array;
 
@@ -27,7 +28,10 @@ export interface OperationOptions {
   readonly contentEncoding?: string | undefined;
   /** Time to live in seconds; for an increment, only if it creates the counter. Defaults to the bucket's. */
   readonly ttlSeconds?: number | undefined;
-  /** Keep the key's expiry, so that `ttlSeconds` applies only to a new key. */
+  /**
+   * Keep the key's expiry, so that `ttlSeconds` applies only to a new key. Default: true in `transact`, for a put without
+   * `ttlSeconds` of a key that the function has read.
+   */
   readonly keepTtl?: boolean | undefined;
   /** The integer to add, which may be negative. Default 1. */
   readonly by?: number | undefined;
@@ -65,6 +69,8 @@ export function addressOf(key: Key, bucket: string = DEFAULT_BUCKET): Address {
 /** Validates a transaction's operations and merges those of the same key, because a node accepts one per key. */
 export class Operations {
   readonly #byPath = new Map<string, Operation>();
+  /** The paths of the keys that the function has read. */
+  readonly #read = new Set<string>();
   readonly #source: "builder" | "function";
   #count = 0;
   #isClosed = false;
@@ -104,7 +110,9 @@ export class Operations {
       throw new TypeError("the transaction has ended: await all of its work inside its function");
   }
 
-  writeOf({ path }: Address): Write | undefined {
+  /** Notes that later puts of the key modify its value. @returns the transaction's write of the key so far */
+  read({ path }: Address): Write | undefined {
+    this.#read.add(path);
     return this.#byPath.get(path)?.write;
   }
 
@@ -120,7 +128,9 @@ export class Operations {
     if (etags.length > 0 && this.#source === "function")
       throw new TypeError("transact takes no ifMatch or ifAbsent: read the key with tx.get()");
     const write = { ...options, ...(op === "put" && storedOf(value, options)) };
-    this.#add(addressOf(key, bucket), etags, { ...write, op, index: this.#count });
+    const address = addressOf(key, bucket);
+    if (op === "put" && this.#read.has(address.path)) write.keepTtl = keepsTtl(options);
+    this.#add(address, etags, { ...write, op, index: this.#count });
   }
 
   #add(address: Address, etags: readonly (string | null)[], next: Write | undefined): void {

@@ -31,7 +31,7 @@ export class Transaction<
   async get(key: Key, options: OptionsOf<"check", Omitted> = {} as never): Promise<Read> {
     this.#operations.checkOpen();
     const address = addressOf(key, scopedOptions("check", options, this.#scope).bucket);
-    const entry = await this.#reads.get(address, this.#operations.writeOf(address));
+    const entry = await this.#reads.get(address, this.#operations.read(address));
     return this.#scope.decode(address.key, entry);
   }
 }

@@ -2,6 +2,8 @@ import type { PutOptions } from "../calls/call-options.ts";
 import { contentsOf, interpretReading, type ReadResult } from "../responses/reading.ts";
 import type { HttpResponse } from "../responses/response.ts";
 
+type Ttl = Pick<PutOptions, "keepTtl" | "ttlSeconds">;
+
 /** The `Date` header has whole seconds and takes time to arrive, so a smaller offset proves nothing. */
 const CLOCK_OFFSET_MS_MIN = 2_000;
 
@@ -17,11 +19,16 @@ export function interpretTimedReading(response: HttpResponse): ReturnType<typeof
   return result;
 }
 
+/** Whether a write that modifies what it has read keeps that value's expiry. It does, unless its caller chooses another. */
+export function keepsTtl({ keepTtl, ttlSeconds }: Ttl): boolean {
+  return keepTtl ?? ttlSeconds === undefined;
+}
+
 /**
  * The options that give an update's value the expiry of what it has read. In a `strong` bucket the node keeps it. For
  * siblings, the client sends the remaining time.
  */
-export function keptTtlOf(reading: ReadResult): Pick<PutOptions, "keepTtl" | "ttlSeconds"> {
+export function keptTtlOf(reading: ReadResult): Ttl {
   if (reading.kind === "absent") return {};
   if (reading.context !== undefined) return { ttlSeconds: remainingTtlOf(reading) };
   return { keepTtl: true, ttlSeconds: undefined };

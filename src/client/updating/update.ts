@@ -18,7 +18,7 @@ import { contentsOf, etagOf, type ReadResult } from "../responses/reading.ts";
 import type { WriteResult } from "../responses/results.ts";
 import { retryConflicts, type Deadline } from "./conflict-retries.ts";
 import { keptContentOf } from "./kept-content.ts";
-import { keptTtlOf } from "./keep-ttl.ts";
+import { keepsTtl, keptTtlOf } from "./keep-ttl.ts";
 import { targetOf } from "../calls/target.ts";
 import type { CallRunner } from "../sending/call-runner.ts";
 import type { KeyQueue } from "../sending/key-queue.ts";
@@ -123,7 +123,16 @@ async function readAndWrite(
     leftMs,
   }: Pick<UpdateContext, "options" | "calls" | "waits"> & Deadline,
 ): Promise<WriteResult | undefined> {
-  const { bucket, r, roundsMax: _, keepTtl, timeoutMs, signal, session, ...write } = options;
+  const {
+    bucket,
+    r,
+    roundsMax: _,
+    keepTtl: _keepTtl,
+    timeoutMs,
+    signal,
+    session,
+    ...write
+  } = options;
   const shared = { bucket, session, timeoutMs, signal, [SHARED_START]: sharedStart };
   const reading = await calls.get(key, { r, ...shared });
   const returned = merge(contentsOf(reading));
@@ -143,7 +152,7 @@ async function readAndWrite(
   try {
     if (merged === null) return await calls.delete(key, { w, durability, ...seen, ...shared });
     const content = keptContentOf(reading, merged, write);
-    const ttl = (keepTtl ?? write.ttlSeconds === undefined) ? keptTtlOf(reading) : {};
+    const ttl = keepsTtl(options) ? keptTtlOf(reading) : {};
     return await calls.put(key, merged.value, { ...write, ...content, ...ttl, ...seen, ...shared });
   } catch (error) {
     throw hasCode(error, "conditional-needs-strong-bucket") ? keepsLastWrite(bucket, error) : error;

@@ -238,6 +238,19 @@ def test_transaction() -> None:
     )
 
 
+def test_keep_ttl() -> None:
+    """keeps a key's expiry with keep_ttl"""
+
+    def expiry() -> str | None:
+        return http("GET", "/v1/kv/app/code").headers["KV-Expires-At"]
+
+    etag, first = app.put("code", "1", ttl=600), expiry()
+    assert first
+    app.put("code", "2", if_match=etag, keep_ttl=True)
+    Client(URLS, timeout=HANG).transaction().put(app, "code", "3", keep_ttl=True).commit()
+    equal(expiry(), first)
+
+
 def test_transaction_retries() -> None:
     """commits a transaction once if its response is lost, and a retry's rejection is definite"""
     with proxy(Exchange.forward) as lossy:

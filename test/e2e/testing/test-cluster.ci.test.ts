@@ -188,6 +188,53 @@ describe("keepTtl", () => {
     expect(await endOf("new")).toBeGreaterThan(end);
   });
 
+  type Ttl = Pick<Client.PutOptions, "keepTtl" | "ttlSeconds">;
+  const json = (bucket: string) => client.jsonBucket<number>(bucket);
+  const MODIFIERS: Record<string, (bucket: string, key: string, ttl: Ttl) => Promise<unknown>> = {
+    "update strong": (bucket, key, ttl) => json(bucket).update(key, () => 2, ttl),
+    "putIfUnchanged strong": async (bucket, key, ttl) =>
+      json(bucket).putIfUnchanged(key, 2, await json(bucket).getEntry(key), ttl),
+    "transact strong": (bucket, key, ttl) =>
+      client.transact(async (tx) => {
+        await tx.get(key, { bucket });
+        tx.in(json(bucket)).put(key, 2, ttl);
+      }),
+  };
+
+  test.each(Object.entries(MODIFIERS))("is the default of %s", async (name, modify) => {
+    const [, mode = ""] = name.split(" ");
+    const bucket = `expiring-${mode}`;
+    await client.admin.putBucket(bucket, { mode, ttlSeconds: null });
+    await json(bucket).put("lasting", 1);
+    await client.admin.putBucket(bucket, { ttlSeconds: 5 * 3_600 });
+    for (const key of ["kept", "longer", "renewed"])
+      await json(bucket).put(key, 1, { ttlSeconds: 3_600 });
+    const start = (await endOf("kept", bucket)) - HOUR_MS;
+    const ttls = {
+      lasting: {},
+      kept: {},
+      new: {},
+      longer: { ttlSeconds: 7_200 },
+      renewed: { keepTtl: false },
+    };
+    const hours: number[] = [];
+    for (const [key, ttl] of Object.entries(ttls)) {
+      await modify(bucket, key, ttl);
+      hours.push(Math.round(((await endOf(key, bucket)) - start) / HOUR_MS));
+    }
+    expect(hours).toEqual([NaN, 1, 5, 2, 5]);
+  });
+
+  test("is not the default for a key that a transaction has not read, or has deleted", async () => {
+    for (const key of ["unread", "deleted"])
+      await client.put(key, "1", { ...strong, ttlSeconds: 600 });
+    await client.transact(async (tx) => {
+      await tx.get("deleted", strong);
+      tx.delete("deleted", strong).put("deleted", "2", strong).put("unread", "2", strong);
+    });
+    expect([await endOf("unread"), await endOf("deleted")]).toEqual([NaN, NaN]);
+  });
+
   test("keeps the TTL of the same transaction's earlier put", async () => {
     const ttl = { ...strong, ttlSeconds: 600 };
     await client.transaction().put("a", "1", ttl).put("b", "1", ttl).put("b", "2", kept).commit();
