@@ -3497,7 +3497,7 @@ components:
         w: { $ref: "#/components/schemas/Quorum", description: For put and delete. }
         durability: { enum: [sync, async], description: For put and delete. }
         ttl:
-          description: For put and increment. Required for touch, where null removes the TTL.
+          description: For put and increment, and required for touch. For put and touch, null means no expiry.
           oneOf: [{ $ref: "#/components/schemas/Ttl" }, { type: "null" }]
         keepTtl: { type: boolean, description: For put. As the parameter of a PUT. }
         expiresBy:
@@ -3569,8 +3569,8 @@ components:
         contentType: { type: string, description: For put. }
         contentEncoding: { type: string, description: For put. }
         ttl:
-          $ref: "#/components/schemas/Ttl"
-          description: For put, and for an increment that creates its counter.
+          description: For put, where null means no expiry, and for an increment that creates its counter.
+          oneOf: [{ $ref: "#/components/schemas/Ttl" }, { type: "null" }]
         keepTtl: { type: boolean, description: For put. As the parameter of a PUT. }
         by: { $ref: "#/components/schemas/Counter", description: For increment. Default 1. }
         min: { $ref: "#/components/schemas/Counter", description: For increment. }

@@ -165,6 +165,11 @@ export function ttlSeconds(text: string): number {
   throw new InvalidArgumentError(`It must be ${TTL_FORM}.`);
 }
 
+/** Commander would replace a `null` with an empty string. */
+export function ttlOrNone(text: string): number | "none" {
+  return text === "none" ? text : ttlSeconds(text);
+}
+
 /** Otherwise the last would silently win, and the keys that the others select would stay. */
 export function givenOnce(text: string, earlier: string | undefined): string {
   if (earlier === undefined) return text;

@@ -69,7 +69,14 @@ const KINDS: ReadonlyMap<string, Kind> = new Map([
   ["lease", FLAG],
   ["contentType", TEXT_OR_NONE],
   ["contentEncoding", TEXT_OR_NONE],
-  ["ttlSeconds", COUNT],
+  [
+    "ttlSeconds",
+    {
+      takes: "a number",
+      // JSON would turn Infinity into null, which asks for no expiry.
+      fits: (value) => value === null || typeof value === "string" || Number.isFinite(value),
+    },
+  ],
   ["roundsMax", COUNT],
   ["keepTtl", FLAG],
   ["by", COUNT],
@@ -150,11 +157,8 @@ export function checkGuards(options: Partial<Record<(typeof GUARDS)[number], unk
   }
 }
 
-/** Like {@link checkOptions}, but `ttlSeconds` may be null. */
 export function checkTouchOptions(options: unknown, parts = NONE): void {
-  checkObject(options);
-  const unchecked = options["ttlSeconds"] === null ? [...parts, "ttlSeconds"] : parts;
-  checkOptions(options, UNFIT_FOR_TOUCH, unchecked);
+  checkOptions(options, UNFIT_FOR_TOUCH, parts);
 }
 
 /**

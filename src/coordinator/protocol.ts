@@ -98,7 +98,7 @@ export function writePlanOf(
 ): ForwardPlan {
   const { ttlSeconds, keepTtl, attempt, update } = request;
   checkNotDelayed(request, modules);
-  const { properties, key, preferenceList, extra, replicas } = target;
+  const { properties, key, preferenceList, extra, replicas, isPermanent } = target;
   const writeId = request.writeId ?? modules.generateWriteId();
   // `sentAfter` is a lower bound on when the client sent this attempt; a request without one is being sent right now.
   // Replicas remember write ids for a limited time, so they need its age to detect a duplicate.
@@ -110,9 +110,9 @@ export function writePlanOf(
     ttlSeconds,
     keepTtl,
     expiresBy: request.expiresBy,
-    isPermanent: request.isPermanent,
-    bucketTtlSeconds: request.isPermanent === true ? undefined : properties.ttlSeconds,
-    identity: writeIdentity({ writeId, content, ttlSeconds, keepTtl, update }),
+    isPermanent,
+    bucketTtlSeconds: isPermanent === true ? undefined : properties.ttlSeconds,
+    identity: writeIdentity({ writeId, content, ttlSeconds, keepTtl, isPermanent, update }),
     attempt,
     sentAfter,
     isRetry: attempt > 1,

@@ -26,6 +26,8 @@ export interface Target {
   readonly epoch: number;
   /** Set if the bucket is replicated to or from another cluster. */
   readonly mirror?: Mirror | undefined;
+  /** The request is a put with `ttl=none`, and every node that may run it knows that flag. */
+  readonly isPermanent?: true | undefined;
 }
 
 const PERMANENT_PUTS_SINCE = "0.12.0";
@@ -47,7 +49,9 @@ export function targetOf(
   const { list: preferenceList, extra } = replicas;
   const epoch = layout.epoch.number;
   const mirror = config.mirrors?.get(request.bucket);
-  return { properties, key: address, replicas, preferenceList, extra, epoch, mirror };
+  const isPermanent =
+    request.isPermanent === true && knowsPermanentPuts(config, properties) ? true : undefined;
+  return { properties, key: address, replicas, preferenceList, extra, epoch, mirror, isPermanent };
 }
 
 /**
@@ -80,9 +84,18 @@ export function bucketFor(config: ClusterConfig, request: BucketRequest): Bucket
   return properties;
 }
 
-/** A sequencer of an earlier release ignores the flag, and would give the value the bucket's TTL. */
-function checkPermanentPut(config: ClusterConfig, { mode, ttlSeconds }: Bucket): void {
-  if (mode === "lww" || ttlSeconds === undefined || isFinal(config, PERMANENT_PUTS_SINCE)) return;
+/**
+ * A sequencer of an earlier release ignores the flag. It would give the value the bucket's TTL, and hash the write
+ * differently, so that a retry at another sequencer would look like a reused write id. Until the upgrade is finalised,
+ * such a put is therefore refused if the bucket has a TTL, and is otherwise an ordinary one.
+ */
+function knowsPermanentPuts(config: ClusterConfig, { mode }: Bucket): boolean {
+  return mode === "lww" || isFinal(config, PERMANENT_PUTS_SINCE);
+}
+
+function checkPermanentPut(config: ClusterConfig, bucket: Bucket): void {
+  const { mode, ttlSeconds } = bucket;
+  if (ttlSeconds === undefined || knowsPermanentPuts(config, bucket)) return;
   const detail = `a put to a ${mode} bucket cannot override its default TTL with ttl=none until the upgrade to ${PERMANENT_PUTS_SINCE} is finalised; see \`kv upgrade status\``;
   throw new KvError("upgrade-incomplete", detail);
 }

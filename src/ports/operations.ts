@@ -307,6 +307,7 @@ export type TransactionWrite =
       readonly content: Content;
       readonly ttlSeconds?: number | undefined;
       readonly keepTtl?: boolean | undefined;
+      readonly isPermanent?: boolean | undefined;
     }
   | { readonly kind: "delete" }
   | (Pick<Increment, "delta" | "kind" | "max" | "min"> & {

@@ -150,8 +150,8 @@ export interface PutOptions extends DeleteOptions {
   /** Defaults to `application/json` for an object or array, `text/plain` for a string, and none for bytes. */
   readonly contentType?: string | undefined;
   readonly contentEncoding?: string | undefined;
-  /** Time to live in seconds, to the millisecond. Defaults to the bucket's. */
-  readonly ttlSeconds?: number | undefined;
+  /** Time to live in seconds, to the millisecond. Defaults to the bucket's; with `null`, the value never expires. */
+  readonly ttlSeconds?: number | null | undefined;
   /** Keep the key's expiry, so that `ttlSeconds` applies only to a new key. Mode `strong` only. */
   readonly keepTtl?: boolean | undefined;
 }

@@ -39,7 +39,8 @@ export function putCall(key: Key, value: unknown, writing: Writing<PutOptions>):
   const keepTtl = options.keepTtl === true ? "" : undefined;
   const contentEncoding = options.contentEncoding ?? undefined;
   const { body, contentType } = contentOf(value, options.contentType);
-  const { ttlSeconds: ttl, [EXPIRES_BY]: expiresBy } = options;
+  const { ttlSeconds, [EXPIRES_BY]: expiresBy } = options;
+  const ttl = ttlSeconds === null ? "none" : ttlSeconds;
   const call = writeCall(key, writing, { ttl, expiresBy, keepTtl, wait, lease });
   call.method = "PUT";
   call.body = body;

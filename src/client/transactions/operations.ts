@@ -26,8 +26,11 @@ export interface OperationOptions {
   readonly ifAbsent?: boolean | undefined;
   readonly contentType?: string | undefined;
   readonly contentEncoding?: string | undefined;
-  /** Time to live in seconds; for an increment, only if it creates the counter. Defaults to the bucket's. */
-  readonly ttlSeconds?: number | undefined;
+  /**
+   * Time to live in seconds; for an increment, only if it creates the counter. Defaults to the bucket's. A put takes
+   * `null` for a value that never expires.
+   */
+  readonly ttlSeconds?: number | null | undefined;
   /**
    * Keep the key's expiry, so that `ttlSeconds` applies only to a new key. Default: true in `transact`, for a put without
    * `ttlSeconds` of a key that the function has read.

@@ -49,6 +49,7 @@ export type StepWrite = Pick<
   ForwardPlan,
   | "content"
   | "identity"
+  | "isPermanent"
   | "isRetry"
   | "keepTtl"
   | "mustNotGrow"
@@ -240,6 +241,7 @@ function planOf(
     sentAfter,
     ttlSeconds,
     keepTtl,
+    isPermanent: write.isPermanent,
     update,
     action: actionOfStep(step),
     attempt: 1,

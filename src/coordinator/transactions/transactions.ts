@@ -130,7 +130,7 @@ export class Transactions {
    * @param admitted the writes alone, in the same order. The quota check has set `mustNotGrow` if a bucket is full.
    */
   #stepWritesOf(
-    operations: readonly TransactionOperation[],
+    operations: readonly Placed<TransactionOperation>[],
     admitted: readonly WriteRequest[],
     { writeId, sentAfter, isRetry }: { writeId: WriteId; sentAfter: Instant; isRetry: boolean },
   ): (StepWrite | undefined)[] {
@@ -140,8 +140,10 @@ export class Transactions {
       if (write === undefined) return undefined;
       checkNotDelayed(write, this.#modules);
       const { content, update, ttlSeconds, keepTtl, mustNotGrow } = write;
-      const identity = writeIdentity({ writeId, content, ttlSeconds, keepTtl, update });
-      return { content, update, ttlSeconds, keepTtl, mustNotGrow, identity, sentAfter, isRetry };
+      const { isPermanent } = operation.target;
+      const stored = { content, update, ttlSeconds, keepTtl, isPermanent };
+      const identity = writeIdentity({ writeId, ...stored });
+      return { ...stored, mustNotGrow, identity, sentAfter, isRetry };
     });
   }
 
@@ -282,15 +284,19 @@ export class Transactions {
 }
 
 /** @throws KvError if the keys cannot be in one transaction */
-function place<T extends KeyAddress>(keys: readonly T[], config: ClusterConfig): Placed<T>[] {
+function place<T extends TransactionOperation>(
+  keys: readonly T[],
+  config: ClusterConfig,
+): Placed<T>[] {
   if (keys.length === 0 || keys.length > TRANSACTION_KEYS_MAX) {
     const detail = `a transaction takes 1 to ${TRANSACTION_KEYS_MAX} keys, not ${keys.length}`;
     throw new KvError(keys.length === 0 ? "request-invalid" : "batch-too-large", detail);
   }
   const indexes = new Map<string, number>();
   return keys.map((one, index) => {
-    const { bucket, key } = one;
-    const target = targetOf(config, { bucket, key });
+    const { bucket, key, write } = one;
+    const isPermanent = write?.kind === "put" && write.isPermanent;
+    const target = targetOf(config, { bucket, key, isPermanent });
     const { mode } = target.properties;
     if (mode !== "strong") {
       const detail = `bucket '${bucket}' has mode ${mode}, but transactions need strong buckets: kv bucket create NAME --mode strong`;

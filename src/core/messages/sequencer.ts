@@ -235,12 +235,13 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   else content = { value: copyBytes(reader.rest()), contentType, contentEncoding };
   const durability = flags & FLAG_ASYNC ? "async" : "sync";
   const keepTtl = secondFlags & SECOND_FLAG_KEEP_TTL ? true : undefined;
+  const isPermanent = secondFlags & SECOND_FLAG_PERMANENT ? true : undefined;
   const isBare =
     writeId === NO_WRITE_IDENTITY.writeId &&
     (content ?? ttlSeconds ?? keepTtl ?? update) === undefined;
   const identity = isBare
     ? NO_WRITE_IDENTITY
-    : writeIdentity({ writeId, content, ttlSeconds, keepTtl, update });
+    : writeIdentity({ writeId, content, ttlSeconds, keepTtl, isPermanent, update });
   return {
     action,
     key,
@@ -249,7 +250,7 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
     ttlSeconds,
     keepTtl,
     expiresBy,
-    isPermanent: secondFlags & SECOND_FLAG_PERMANENT ? true : undefined,
+    isPermanent,
     durability,
     w,
     context,

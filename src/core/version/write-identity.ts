@@ -27,6 +27,7 @@ interface Write {
   readonly content: Content | undefined;
   readonly ttlSeconds: number | undefined;
   readonly keepTtl?: boolean | undefined;
+  readonly isPermanent?: boolean | undefined;
   readonly update?: Update | undefined;
 }
 
@@ -51,10 +52,11 @@ export function writeIdentity(write: Write): WriteIdentity {
  * The hash of all that the client asked for, except the value. The TTL is rounded up to whole seconds, as in the
  * hashes that replicas have stored. Otherwise a retry could get another hash than its first attempt.
  */
-function seedOf({ content, keepTtl, ttlSeconds, update }: Write): number {
+function seedOf({ content, isPermanent, keepTtl, ttlSeconds, update }: Write): number {
   const isPlainPut =
     content !== undefined &&
     keepTtl !== true &&
+    isPermanent !== true &&
     (content.contentEncoding ?? ttlSeconds ?? update) === undefined;
   const precomputed = isPlainPut ? PUT_SEEDS.get(content.contentType) : undefined;
   if (precomputed !== undefined) return precomputed;
@@ -64,7 +66,7 @@ function seedOf({ content, keepTtl, ttlSeconds, update }: Write): number {
     keepTtl === true ? "put-keeping-ttl" : operationOf(content, update),
     content?.contentType,
     content?.contentEncoding,
-    wholeTtlSeconds,
+    isPermanent === true ? "none" : wholeTtlSeconds,
   ]);
 }
 

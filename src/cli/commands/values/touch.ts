@@ -7,7 +7,7 @@ import {
   addKeyArgument,
   addUpdateOptions,
   keyOf,
-  ttlSeconds,
+  ttlOrNone,
   type WriteFlags,
 } from "../../key-options.ts";
 import type { KvCommand } from "../../kv-command.ts";
@@ -31,7 +31,7 @@ export function addTouch(program: KvCommand, shell: Shell): void {
     addKeyArgument(command).requiredOption(
       "--ttl <SECONDS>",
       "the value expires this many seconds from now; 'none' removes the TTL",
-      (text) => (text === "none" ? text : ttlSeconds(text)),
+      ttlOrNone,
     ),
   ).examples(
     "kv touch session-7 -b sessions --ttl 1800",

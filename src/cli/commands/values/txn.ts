@@ -36,7 +36,7 @@ export function addTxn(program: KvCommand, shell: Shell): void {
       "Runs a transaction on strong buckets: all of its writes take effect, or none. Exit code 4: rejected. " +
         "After 6 or 130 it may have committed: repeat it with --write-id.\n\n" +
         "The operations are 'check KEY ETAG', 'absent KEY', 'put KEY VALUE', 'del KEY' and 'incr KEY N'; a VALUE " +
-        "may be @FILE, except after --. 'ttl SECONDS', 'min N' and 'max N' apply to the operation before them, and 'bucket NAME' to " +
+        "may be @FILE, except after --. 'ttl SECONDS' (for a put also 'ttl none'), 'min N' and 'max N' apply to the operation before them, and 'bucket NAME' to " +
         "all after it. With only 'get KEY', it reads the keys atomically.\n\n" +
         "@FILE or stdin takes the JSON body of the HTTP request instead.",
     );
@@ -117,7 +117,7 @@ function addTo(
     builder.put(key, value, {
       bucket,
       ...headers,
-      ttlSeconds: write.ttlSeconds,
+      ttlSeconds: write.isPermanent === true ? null : write.ttlSeconds,
       keepTtl: write.keepTtl,
     });
   } else if (write !== undefined) {

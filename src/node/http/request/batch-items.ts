@@ -166,6 +166,7 @@ export class BatchItemParser {
       restoreStart: parameters.restoreStart,
       ttlSeconds: parameters.ttlSeconds,
       keepTtl: parameters.keepTtl,
+      isPermanent: op === "put" && parameters.removesTtl ? true : undefined,
       expiresBy: parameters.expiresBy,
       writeId: writeId === undefined ? undefined : parseWriteId(writeId),
       attempt: attempt ?? 1,
@@ -278,13 +279,8 @@ function queryOf(fields: Fields, op: KeyOperation): string {
       );
     }
     const value = fields[name];
-    // A touch changes only a value's TTL. Its `"ttl": null` is the query's `ttl=none`, which removes the TTL.
-    const word = op === "touch" && value === null ? "none" : queryValueOf(name, value);
-    if (op === "put" && name === "ttl" && word === "none")
-      throw new KvError(
-        "parameter-invalid",
-        `the field 'ttl' of a put must be ${QUERY_FORMS["ttl"]}`,
-      );
+    // `"ttl": null` is the query's `ttl=none`.
+    const word = name === "ttl" && value === null ? "none" : queryValueOf(name, value);
     query += `${query === "" ? "" : "&"}${name}=${word}`;
   }
   return query;

@@ -102,8 +102,9 @@ function writeOf({
   update,
   ttlSeconds,
   keepTtl,
-}: Pick<WriteRequest, "content" | "keepTtl" | "ttlSeconds" | "update">): TransactionWrite {
-  if (content !== undefined) return { kind: "put", content, ttlSeconds, keepTtl };
+  isPermanent,
+}: Omit<WriteRequest, "timeoutMs">): TransactionWrite {
+  if (content !== undefined) return { kind: "put", content, ttlSeconds, keepTtl, isPermanent };
   if (update?.kind !== "increment") return { kind: "delete" };
   return { kind: "increment", delta: update.delta, min: update.min, max: update.max, ttlSeconds };
 }

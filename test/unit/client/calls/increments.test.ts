@@ -150,7 +150,7 @@ test("the client rejects touch() without a finite TTL, and put() with the counte
   await using node = await FakeNode.open(writeUnknown);
   await using client = new KvClient({ endpoints: [node.url] });
   for (const ttlSeconds of [undefined as never, Infinity]) {
-    await expect(client.touch("k", { ttlSeconds })).rejects.toThrow("needs the option ttlSeconds");
+    await expect(client.touch("k", { ttlSeconds })).rejects.toThrow("the option ttlSeconds");
     await expect(client.batch([{ op: "touch", key: "k", ttlSeconds }])).rejects.toThrow(TypeError);
   }
   await expect(client.put("k", "1", { max: 1 } as object)).rejects.toThrow("option max");

@@ -211,7 +211,7 @@ describe("POST /v1/batch", () => {
     [{ op: "put", key: "k" }, 400, "request-invalid"],
     [{ op: "put", key: "k", value64: "AP8" }, 400, "request-invalid"],
     [{ op: "put", key: "k", value: "v", ttl: 0 }, 400, "parameter-invalid"],
-    [{ op: "put", key: "k", value: "v", ttl: null }, 400, "parameter-invalid"],
+    [{ op: "increment", key: "k", ttl: null }, 400, "parameter-invalid"],
     [{ op: "put", key: "k", value: "v", contentType: "a\nb" }, 400, "header-invalid"],
     [{ op: "put", key: "k", value: "v", writeId: "a b" }, 400, "header-invalid"],
     [{ op: "put", key: "k", value: "v", attempt: 0 }, 400, "header-invalid"],

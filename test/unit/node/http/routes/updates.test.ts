@@ -121,11 +121,11 @@ test.each<[string, Partial<RawRequest>, string]>([
   },
 );
 
-test("a PUT with ttl=none is permanent, which a put in a batch cannot be", async () => {
+test("a PUT with ttl=none is permanent, and so is a put in a batch with a ttl of null", async () => {
   const { written } = await request("?ttl=none", { method: "PUT", body: "v" });
   expect(written).toMatchObject({ isPermanent: true, ttlSeconds: undefined });
-  const item = { op: "put", key: "k", value: "v", ttl: "none" };
-  expect(() => parseBatchItem(item)).toThrow("the field 'ttl' of a put must be");
+  const item = parseBatchItem({ op: "put", key: "k", value: "v", ttl: null });
+  expect(item).toMatchObject({ isPermanent: true, ttlSeconds: undefined });
 });
 
 test("a TTL in seconds is rounded up to whole milliseconds, and is invalid below 1 ms", () => {
