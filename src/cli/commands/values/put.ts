@@ -9,7 +9,7 @@ import {
   addKeyArgument,
   addSingleWriteOptions,
   keyOf,
-  ttlSeconds,
+  ttlOrNone,
   wordBytes,
   type WriteFlags,
 } from "../../key-options.ts";
@@ -17,12 +17,12 @@ import type { KvCommand } from "../../kv-command.ts";
 import { LeadingSlashWarning } from "../../rows/leading-slash-warning.ts";
 import type { Shell } from "../../shell.ts";
 import { reportWritten, withWriteId } from "../../output/written.ts";
-import { readInput } from "./input.ts";
+import { checkNotPrivate, readInput } from "./input.ts";
 import { withoutUndefined } from "../../../client/arguments.ts";
 
 interface PutFlags extends WriteFlags {
   readonly contentType?: string;
-  readonly ttl?: number;
+  readonly ttl?: number | "none";
   readonly ifAbsent?: boolean;
   readonly keepTtl?: boolean;
   readonly lease?: boolean;
@@ -33,7 +33,8 @@ export function addPut(program: KvCommand, shell: Shell): void {
     .command("put")
     .summary("store a value under a key")
     .description(
-      "Stores a value under a key. Without VALUE it reads stdin. After exit code 6 or 130 the write may have " +
+      "Stores a value under a key. Without VALUE it reads stdin. @FILE refuses a file that only its owner can read: redirect that to stdin. " +
+        "After exit code 6 or 130 the write may have " +
         "been applied: repeat it with --write-id.",
     );
   addSingleWriteOptions(
@@ -50,8 +51,8 @@ export function addPut(program: KvCommand, shell: Shell): void {
     .option("--content-type <TYPE>", "stored with the value and returned with it")
     .option(
       "--ttl <SECONDS>",
-      "the value expires after this many seconds, such as 60 or 0.5",
-      ttlSeconds,
+      "the value expires after this many seconds, such as 60 or 0.5; 'none' overrides the bucket's TTL",
+      ttlOrNone,
     )
     .option(
       "--keep-ttl",
@@ -79,7 +80,8 @@ export function addPut(program: KvCommand, shell: Shell): void {
       if (flags.lease === true) checkLease(flags);
       const value = await valueOf(arg, { isLiteral: countAfterDashes(self) > 0 }, shell);
       await using client = await openClient(flags);
-      const content = { contentType, ttlSeconds: ttl, keepTtl: flags.keepTtl, lease: flags.lease };
+      const ttlSeconds = ttl === "none" ? null : ttl;
+      const content = { contentType, ttlSeconds, keepTtl: flags.keepTtl, lease: flags.lease };
       const options = withoutUndefined({
         bucket,
         w,
@@ -103,7 +105,7 @@ export function addPut(program: KvCommand, shell: Shell): void {
 }
 
 function checkLease({ ifAbsent, ifMatch, ttl }: PutFlags): void {
-  if ((ifAbsent === true || ifMatch !== undefined) && ttl !== undefined) return;
+  if ((ifAbsent === true || ifMatch !== undefined) && typeof ttl === "number") return;
   throw new CliError(EXIT.usage, "--lease needs --if-absent or --if-match, and a --ttl");
 }
 
@@ -121,6 +123,7 @@ async function valueOf(
   }
   if (arg !== undefined && (isLiteral || (arg !== "-" && !arg.startsWith("@"))))
     return wordBytes(arg, "Give @FILE, or pipe the value into stdin.");
+  if (arg?.startsWith("@") === true) await checkNotPrivate(arg, "kv put KEY < FILE");
   const tooLarge = new KvError(
     "value-too-large",
     `the value has more than ${VALUE_BYTES_MAX} bytes, the limit for any bucket`,

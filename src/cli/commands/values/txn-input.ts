@@ -8,7 +8,7 @@ import type { KeyAddress, TransactionOperation } from "../../../ports/operations
 import { CliError, EXIT } from "../../exit-code.ts";
 import { etagText, wordBytes } from "../../key-options.ts";
 import type { Shell } from "../../shell.ts";
-import { readInput } from "./input.ts";
+import { checkNotPrivate, readInput } from "./input.ts";
 import { base64 } from "../../../core/encoding/bytes.ts";
 import { TRANSACTION_BYTES_MAX } from "../../../core/version/strong/intent.ts";
 
@@ -111,6 +111,7 @@ async function bodyOf(
 /** As in `kv put`, `@FILE` stands for the file's content. */
 async function valueOf(word: string, shell: Shell): Promise<Record<string, string>> {
   if (!word.startsWith("@")) return { value: word };
+  await checkNotPrivate(word, "cat FILE | kv txn put KEY @/dev/stdin");
   const bytesMax = TRANSACTION_BYTES_MAX;
   const tooLarge = new KvError("batch-too-large", `${excerpt(word)} has over ${bytesMax} bytes`);
   return { value64: base64(await readInput(word, { bytesMax, tooLarge }, shell)) };

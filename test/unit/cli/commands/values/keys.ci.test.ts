@@ -22,6 +22,15 @@ import { storesSiblings } from "../../../../support/fakes/fake-siblings.ts";
 import { kv } from "../../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../../support/temporary-folder.ts";
 
+test.for(["put", "txn put"])("kv %s does not take a value for a private file", async (words) => {
+  await using node = await FakeNode.open(storesValues());
+  const file = join(temporaryFolder(), "operator.token");
+  await writeFile(file, "secret", { mode: 0o600 });
+  const { exitCode, stderr } = await kv([...words.split(" "), "k", `@${file}`, "-e", node.url]);
+  expect([exitCode, stderr]).toEqual([2, expect.stringContaining("only its owner can read")]);
+  expect(node.requests).toEqual([]);
+});
+
 describe("kv watch", () => {
   const unchanged = () => ({ status: 304 });
   // The final error ends the watch, which would otherwise run for ever.
