@@ -90,7 +90,9 @@ async function verify(exported: string, rows: number): Promise<void> {
   let at = 0;
   for await (const line of createInterface({ input: createReadStream(exported) })) {
     const expected = rowText(at, at % CHANGED_EACH === 0 ? 2 : 1);
-    if (line !== expected) throw new Error(`restored ${line}, expected ${expected}`);
+    // Earlier builds do not write that a value has no expiry.
+    if (line.replace(/,"ttl":null\}$/, "}") !== expected)
+      throw new Error(`restored ${line}, expected ${expected}`);
     at += 1;
   }
   if (at !== rows) throw new Error(`restored ${at} rows, expected ${rows}`);

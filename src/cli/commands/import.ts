@@ -60,8 +60,11 @@ line of JSON:
   {"key64": "AP8", "value64": "iVBORw0=", "contentType": "image/png"}
   {"bucket": "carts", "key": "c", "siblings": [{"value": "a"}, {"value": null}]}
 key64 and value64 are base64, and a null sibling is a delete. A row may also
-have contentEncoding, and expiresAt or ttl (seconds). A bucket that -b,
-KV_BUCKET or the profile selects overrides the row's.
+have contentEncoding, and expiresAt or ttl (seconds). With "ttl": null the value
+never expires; with neither field it gets the bucket's default TTL.
+
+-b overrides the bucket that a row names, and --keep-buckets keeps it. You must
+give one of them if KV_BUCKET or the profile selects another bucket.
 
 It also reads CSV with these names as its header, JSON arrays, and the output
 of etcdctl get -w json or consul kv export, also compressed with gzip or zstd.

@@ -9,8 +9,9 @@ import type { Output } from "../output/output.ts";
 import { exactExpiry } from "../rows/exact-expiry.ts";
 import { linesOf, type Line } from "../rows/lines.ts";
 import { ordered } from "../rows/ordered.ts";
+import { PermanentPuts } from "../rows/permanent-puts.ts";
 import { unexpiredOf } from "../rows/row-writer.ts";
-import { parseRow, type Row } from "../rows/row.ts";
+import { parseRow, withExplicitExpiries, type Row } from "../rows/row.ts";
 import type { ComparedVersion } from "./mirror-client.ts";
 import { withoutUndefined } from "../../client/arguments.ts";
 
@@ -26,6 +27,7 @@ export async function reapply(
 ): Promise<number> {
   const counts = { applied: 0, changed: 0, ignored: 0 };
   const modes = new Map<string, string>();
+  const puts = new PermanentPuts(kv, options);
   const apply = async ({ bytes, number }: Line): Promise<Result> => {
     const saved = jsonObject(bytes);
     const [fields, peer] = [fieldsOf(saved?.get("row")), saved?.get("peer")];
@@ -34,8 +36,9 @@ export async function reapply(
       throw new CliError(EXIT.usage, `line ${number} is not from 'kv mirror reseed --save'`);
     if (saved?.get("kind") !== "unreplicated") return "ignored";
     if (!modes.has(bucket)) modes.set(bucket, (await kv.admin.bucket(bucket, options)).mode);
-    const key = { row: parseRow(fields), peer, isStrong: modes.get(bucket) === "strong" };
-    const result = await writeUnlessChanged(key, { ...options, bucket }, kv);
+    const row = withExplicitExpiries(parseRow(fields));
+    const key = { row, peer, isStrong: modes.get(bucket) === "strong" };
+    const result = await writeUnlessChanged(key, { ...options, bucket }, { kv, puts });
     if (result === "changed") await output.note(`line ${number}: skipped a key that has changed`);
     return result;
   };
@@ -48,8 +51,8 @@ export async function reapply(
 /** An ETag or a causal context also protects a write that arrives after the read. `lww` has neither. */
 async function writeUnlessChanged(
   { row, peer, isStrong }: { row: Row; peer: readonly ComparedVersion[]; isStrong: boolean },
-  options: CallOptions,
-  kv: KvClient,
+  options: CallOptions & { readonly bucket: string },
+  { kv, puts }: { readonly kv: KvClient; readonly puts: PermanentPuts },
 ): Promise<Result> {
   const read = await kv.get(row.key, options);
   const nowMs = Date.now();
@@ -65,10 +68,9 @@ async function writeUnlessChanged(
     ...(isStrong ? condition : withoutUndefined({ context: read.context })),
   };
   try {
-    for (const { value, contentType, contentEncoding, expiresAt } of contents) {
-      const expiry = exactExpiry({ expiresAt }, nowMs);
-      if (value)
-        await kv.put(row.key, value, { ...guarded, contentType, contentEncoding, ...expiry });
+    for (const { value, contentType, contentEncoding, ...end } of contents) {
+      const put = { ...guarded, contentType, contentEncoding, ...exactExpiry(end, nowMs) };
+      if (value) await puts.send(put, (sent) => kv.put(row.key, value, sent));
       else if (read.kind !== "absent") await kv.delete(row.key, guarded);
     }
   } catch (error) {

@@ -1,5 +1,5 @@
 import type { MirrorStatus } from "../../core/mirror/status.ts";
-import { rowText, type Content } from "../rows/row.ts";
+import { rowText, withExplicitExpiries, type Content } from "../rows/row.ts";
 import { differenceKey, type ComparedVersion, type Difference } from "./mirror-client.ts";
 
 /** See "Reseed" in docs/operate/failover.md. */
@@ -47,7 +47,8 @@ export function savedLine(
 ): string {
   const { local, peer } = difference;
   const contents = (kind === "peer-only" ? peer : local).map(contentOf);
-  const row: unknown = JSON.parse(rowText({ bucket, key: differenceKey(difference), contents }));
+  const saved = withExplicitExpiries({ bucket, key: differenceKey(difference), contents });
+  const row: unknown = JSON.parse(rowText(saved));
   return `${JSON.stringify({ kind, row, local, peer, splitTransactions })}\n`;
 }
 

@@ -6,7 +6,7 @@ import { Outage } from "./outage.ts";
 import type { Entry } from "./reading/entry.ts";
 import type { RowBuckets } from "./row-buckets.ts";
 import type { RowClient, RowGetOptions } from "./row-client.ts";
-import { parseKeyRow, type Row } from "./row.ts";
+import { parseKeyRow, withExplicitExpiries, type Row } from "./row.ts";
 import type { Concurrency } from "./concurrency.ts";
 
 export interface ExportOptions extends Pick<RowGetOptions, "r" | "timeoutMs"> {
@@ -64,7 +64,7 @@ export async function exportRows(
       if (result.row === undefined) tally.missing += 1;
       else if (result.row === "lease") tally.leases += 1;
       else {
-        await options.onRow(result.row);
+        await options.onRow(withExplicitExpiries(result.row));
         tally.exported += 1;
       }
     }

@@ -1,6 +1,6 @@
 import { hasCode } from "../../core/errors.ts";
 import { isTransient } from "../exit-code.ts";
-import { MixedBuckets } from "./row-buckets.ts";
+import { BucketConflict } from "./row-buckets.ts";
 import type { Concurrency } from "./concurrency.ts";
 
 /** The minimum run of failures that counts as an outage. A few consecutive keys may share replicas that are down. */
@@ -8,7 +8,7 @@ const ROWS_MIN = 8;
 
 /**
  * Decides when to give up on the remaining rows: no node responds, too few replicas do, the bucket is at its quota or
- * closed by its mirror, or the rows mix buckets.
+ * closed by its mirror, the rows need a finalised upgrade, or their buckets conflict.
  */
 export class Outage {
   readonly #rowsMax: number;
@@ -25,8 +25,15 @@ export class Outage {
   /** Records a failed row. @returns whether to give up on the remaining rows */
   failed(error: unknown): boolean {
     if (
-      hasCode(error, "unreachable", "quota-exceeded", "bucket-read-only", "bucket-not-ready") ||
-      error instanceof MixedBuckets
+      hasCode(
+        error,
+        "unreachable",
+        "quota-exceeded",
+        "bucket-read-only",
+        "bucket-not-ready",
+        "upgrade-incomplete",
+      ) ||
+      error instanceof BucketConflict
     )
       return true;
     // Any other failure, such as an invalid row, does not show that the nodes respond.

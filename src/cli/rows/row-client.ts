@@ -8,6 +8,7 @@ import { openClient } from "../open-client.ts";
 import { endpointsOf, type EndpointFlags } from "../settings/global-flags.ts";
 import { Groups } from "./groups.ts";
 import { NodeClock } from "./node-clock.ts";
+import { PermanentPuts } from "./permanent-puts.ts";
 import type { Concurrency } from "./concurrency.ts";
 import { withoutUndefined } from "../../client/arguments.ts";
 
@@ -51,6 +52,7 @@ export class RowClient implements AsyncDisposable {
   readonly timeouts: TimeoutClock;
   readonly clock: NodeClock;
   readonly #client: KvClient;
+  readonly #puts: PermanentPuts;
   /** Ends all calls. */
   readonly #signal: AbortSignal;
   /** Separate, so that reads do not wait for the fsync of writes. */
@@ -67,6 +69,7 @@ export class RowClient implements AsyncDisposable {
     { clock, timeouts, signal }: { clock: NodeClock; timeouts: TimeoutClock; signal: AbortSignal },
   ) {
     this.#client = client;
+    this.#puts = new PermanentPuts(client, { signal, timeoutMs: ROW_TIMEOUT_MS });
     this.timeouts = timeouts;
     this.clock = clock;
     this.#signal = signal;
@@ -138,8 +141,17 @@ export class RowClient implements AsyncDisposable {
   }
 
   /** @param value null: deletes the key */
-  async put(key: Uint8Array, value: Uint8Array | null, input: RowPutOptions): Promise<WriteResult> {
-    const { timeoutMs, writeId = crypto.randomUUID(), ...options } = withoutUndefined(input);
+  put(key: Uint8Array, value: Uint8Array | null, options: RowPutOptions): Promise<WriteResult> {
+    const writeId = options.writeId ?? crypto.randomUUID();
+    return this.#puts.send({ ...options, writeId }, (sent) => this.#put(key, value, sent));
+  }
+
+  async #put(
+    key: Uint8Array,
+    value: Uint8Array | null,
+    input: RowPutOptions,
+  ): Promise<WriteResult> {
+    const { timeoutMs, writeId, ...options } = withoutUndefined(input);
     const deadline = this.timeouts.now() + timeoutMs;
     const operation: BatchOperation =
       value === null

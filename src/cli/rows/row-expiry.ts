@@ -1,11 +1,12 @@
 import { TTL_FORM, ttlSecondsOf } from "../../core/version/ttl-text.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 
+/** A value with neither field gets its bucket's default TTL. */
 export interface Expiry {
-  /** ISO 8601; undefined: the value does not expire, unless `ttlSeconds` or its bucket says otherwise. */
+  /** ISO 8601. */
   readonly expiresAt?: string | undefined;
-  /** Counted from the time of the import. */
-  readonly ttlSeconds?: number | undefined;
+  /** Counted from the time of the import; null: the value never expires. */
+  readonly ttlSeconds?: number | null | undefined;
 }
 
 /** How dumps of Redis and of SQL tables say that a value does not expire. */
@@ -18,14 +19,17 @@ const UNIX_TIME = /^[1-9]\d{9}(\d{3})?$/;
 /** Parses the fields `expiresAt` and `ttl` of a row. @throws CliError */
 export function expiryOf(expiresAt: unknown, ttl: unknown): Expiry {
   const [time, seconds] = [textOf(expiresAt), textOf(ttl)];
-  if (seconds === undefined) return { expiresAt: time === undefined ? time : instantOf(time) };
+  if (seconds === undefined) {
+    if (time !== undefined) return { expiresAt: instantOf(time) };
+    return expiresAt === undefined && ttl === undefined ? {} : { ttlSeconds: null };
+  }
   if (time !== undefined)
     throw new CliError(EXIT.usage, "'expiresAt' and 'ttl' are both given; use only one of them");
   const ttlSeconds = ttlSecondsOf(seconds);
   if (ttlSeconds !== undefined) return { ttlSeconds };
   const advice = UNIX_TIME.test(seconds)
     ? "If it is a Unix time, name its column with --expires-column."
-    : "For a key that never expires, write -1 or leave it empty.";
+    : "For a key that never expires, write -1.";
   throw new CliError(EXIT.usage, `'ttl' is not ${TTL_FORM}`, advice);
 }
 

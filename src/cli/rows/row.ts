@@ -58,6 +58,16 @@ export function parseRow(fields: Fields): Row {
   return { ...keyRowOf(fields), contents: siblings.map(siblingOf) };
 }
 
+/** For a row whose source knows every expiry: a value without one must not get the default TTL of a bucket. */
+export function withExplicitExpiries<R extends Row>(row: R): R {
+  const contents = row.contents.map((content) =>
+    content.value === null || (content.expiresAt ?? content.ttlSeconds) !== undefined
+      ? content
+      : { ...content, ttlSeconds: null },
+  );
+  return { ...row, contents };
+}
+
 /** Takes the rows of an import or of a long listing too, and ignores all but their keys. */
 export function parseKeyRow(fields: Fields): KeyRow {
   checkFields(fields, KEY_LIST_FIELDS);

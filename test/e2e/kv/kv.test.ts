@@ -109,7 +109,8 @@ describe("kv against three nodes (N=3 R=W=2)", () => {
     const file = join(folder, "rows.jsonl");
     const rows = Array.from(
       { length: ROWS },
-      (_, n) => `${JSON.stringify({ bucket: "default", key: `row/${n}`, value: `value ${n}` })}\n`,
+      (_, n) =>
+        `${JSON.stringify({ bucket: "default", key: `row/${n}`, value: `value ${n}`, ttl: null })}\n`,
     );
     await writeFile(file, rows.join(""));
     const stdin = new PassThrough();

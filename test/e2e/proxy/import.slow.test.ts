@@ -36,7 +36,7 @@ function rowsOfCities(): readonly string[] {
   const chosen = cities.filter((_, nth) => nth % SAMPLE_EVERY === 0);
   return chosen.map((city) => {
     const key = `${city.country}/${city.cityId}`;
-    return `${JSON.stringify({ bucket: "default", key, value: JSON.stringify(city) })}\n`;
+    return `${JSON.stringify({ bucket: "default", key, value: JSON.stringify(city), ttl: null })}\n`;
   });
 }
 

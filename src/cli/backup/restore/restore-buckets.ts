@@ -22,7 +22,7 @@ const RELEASE_POLL_MS = 250;
 
 /**
  * The limits that a bucket's own keys may not meet, and the value of each until they are written. A value that never
- * expires would inherit the TTL, a full bucket is slightly above its quota, and the others may have been lowered.
+ * expires can override the TTL only in a finalised cluster, a full bucket is slightly above its quota, and the others may have been lowered.
  */
 const LIFTED = {
   ttlSeconds: null,
@@ -45,8 +45,6 @@ export interface BucketPlan {
   readonly before: BucketSettings | undefined;
   /** The properties that it gets only after its keys; see {@link LIFTED}. */
   readonly deferred: BucketSettings;
-  /** The bucket has a TTL, which values without their own expiry would inherit. */
-  readonly expires: boolean;
   /** With this R a read sees every acknowledged write. undefined: the bucket's own R. */
   readonly readQuorum: number | undefined;
   /** Names properties that the operator may want to change afterwards. */
@@ -236,7 +234,6 @@ function changeOfEmpty(backedUp: Bucket, { present, members, deferred }: Found):
       present === undefined && n === 1 && members > 1
         ? `bucket '${name}' gets N=1 from the backup, so one lost disk loses keys; after the restore, run: kv bucket set ${name} --n ${Math.min(members, 3)}`
         : undefined,
-    expires: false,
     // A larger R would stop a restore into a new cluster while one member is down.
     readQuorum: undefined,
   };
@@ -257,7 +254,6 @@ function changeOfUsed(backedUp: Bucket, present: Bucket, deferred: BucketSetting
     before: undefined,
     deferred,
     differences: differencesOf(backedUp, restored, ["partitionSegments"]),
-    expires: present.ttlSeconds !== null,
     readQuorum: completeReadQuorum(present),
     warning:
       flags.length === 0

@@ -1,7 +1,6 @@
 import { contentsOf, type ReadResult } from "../../../client/responses/reading.ts";
 import { equalBytes } from "../../../core/encoding/bytes.ts";
 import { hasCode } from "../../../core/errors.ts";
-import { TTL_SECONDS_MAX } from "../../../core/version/version.ts";
 import { ROW_TIMEOUT_MS, type RowClient } from "../../rows/row-client.ts";
 import {
   unexpiredOf,
@@ -10,6 +9,7 @@ import {
   type Guard,
   type RowResult,
 } from "../../rows/row-writer.ts";
+import { withExplicitExpiries } from "../../rows/row.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
 import { showsLease } from "../../../client/prefix/spare-leases.ts";
 
@@ -46,7 +46,7 @@ export class RestoreWriter {
 
   async write(stored: BucketRow): Promise<RowResult> {
     const { existing } = this.#choices;
-    const row = this.#plan.expires ? withMaxTtl(stored) : stored;
+    const row = withExplicitExpiries(stored);
     if (this.#isSkippedLease(row)) {
       this.leases += 1;
       return { retried: false, expired: true };
@@ -120,14 +120,4 @@ export class RestoreWriter {
     this.kept += 1;
     return { retried: false, expired: false };
   }
-}
-
-/** Gives values without an expiry the maximum TTL, so that they do not inherit the bucket's. */
-function withMaxTtl(row: BucketRow): BucketRow {
-  const contents = row.contents.map((content) =>
-    content.value === null || content.expiresAt !== undefined
-      ? content
-      : { ...content, ttlSeconds: TTL_SECONDS_MAX },
-  );
-  return { ...row, contents };
 }

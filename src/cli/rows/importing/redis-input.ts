@@ -110,12 +110,12 @@ async function entriesOf(
       : responses.slice(2 * at, 2 * at + 2);
     if (value === "wrong-type") return refusal(key, otherType());
     if (!Buffer.isBuffer(value) || typeof ttlMs !== "number" || ttlMs === NO_KEY) return [];
-    const fields = new Map([
+    const fields = new Map<string, unknown>([
       ["key64", key.toString("base64")],
       ["value64", value.toString("base64")],
     ]);
-    if (ttlMs !== NO_TTL)
-      fields.set("expiresAt", new Date(Math.min(nowMs + ttlMs, TIME_MS_MAX)).toISOString());
+    if (ttlMs === NO_TTL) fields.set("ttl", null);
+    else fields.set("expiresAt", new Date(Math.min(nowMs + ttlMs, TIME_MS_MAX)).toISOString());
     return entryOf(key, () => fields);
   });
 }

@@ -21,7 +21,7 @@ export async function reportBuckets(
 ): Promise<Error | undefined> {
   await using client = await openClient(flags);
   const lookups = [...demands].map(async ([name, demand]): Promise<Error | undefined> => {
-    const rows = demand.lasting;
+    const rows = demand.inheriting;
     const subject = `rows without an expiry in bucket '${name}': ${rows}`;
     try {
       const bucket = await client.admin.bucket(name, { timeoutMs: LOOKUP_MS, signal });

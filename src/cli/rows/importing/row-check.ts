@@ -3,16 +3,17 @@ import { checkContentHeader } from "../../../core/version/content-header.ts";
 import { keyName } from "../../output/json-bytes.ts";
 import type { NodeClock } from "../node-clock.ts";
 import type { Entry } from "../reading/entry.ts";
+import type { Choice } from "../reading/reading.ts";
 import type { RowBuckets } from "../row-buckets.ts";
 import { unexpiredOf, type BucketRow } from "../row-writer.ts";
-import { malformed, type Content } from "../row.ts";
+import { malformed, withExplicitExpiries, type Content } from "../row.ts";
 import { oversizedValue, Unstorable, type UnstorableKind } from "../unstorable.ts";
 import type { SeenKeys } from "./seen-keys.ts";
 
 /** The buckets of a longer list are not looked up. */
 const BUCKETS_MAX = 100;
 
-export interface CheckFlags {
+export interface CheckFlags extends Pick<Choice, "expiresColumn" | "ttlColumn"> {
   readonly dropFarExpiries?: boolean;
   readonly keepLast?: boolean;
   readonly skip?: readonly UnstorableKind[];
@@ -20,8 +21,8 @@ export interface CheckFlags {
 
 /** What the live rows of one bucket ask of it. */
 export interface BucketDemands {
-  /** The rows without an expiry. */
-  lasting: number;
+  /** The rows that say nothing about their expiry. */
+  inheriting: number;
   valueBytesMax: number;
   siblingsMax: number;
 }
@@ -64,7 +65,10 @@ export class RowCheck {
   #accept(entry: Entry): BucketRow {
     const { buckets, clock, seen } = this.#modules;
     const nowMs = clock.now();
-    const { bucket, key, contents } = buckets.rowOf(entry);
+    const read = buckets.rowOf(entry);
+    // In a column of expiries, an empty cell means that there is none.
+    const hasExpiries = (this.#flags.ttlColumn ?? this.#flags.expiresColumn) !== undefined;
+    const { bucket, key, contents } = hasExpiries ? withExplicitExpiries(read) : read;
     const row = { bucket, key, contents: contents.map((it) => this.#storable(it, nowMs)) };
     const live = unexpiredOf(row, nowMs);
     const repeat = seen?.add(row, entry.where);
@@ -92,7 +96,8 @@ export class RowCheck {
     if (contentEncoding !== undefined) checkContentHeader("contentEncoding", contentEncoding);
     if (expiresAt === undefined || Date.parse(expiresAt) <= nowMs + TTL_SECONDS_MAX * 1000)
       return content;
-    if (this.#flags.dropFarExpiries === true) return { ...content, expiresAt: undefined };
+    if (this.#flags.dropFarExpiries === true)
+      return { ...content, expiresAt: undefined, ttlSeconds: null };
     throw malformed(
       `the expiry ${expiresAt} is more than 10 years away, which is the longest TTL`,
       "--drop-far-expiries stores such rows without an expiry.",
@@ -102,17 +107,18 @@ export class RowCheck {
   #count(bucket: string, live: readonly Content[]): void {
     if (live.length === 0) return void (this.expired += 1);
     const expires = live.some(
-      ({ expiresAt, ttlSeconds }) => (expiresAt ?? ttlSeconds) !== undefined,
+      ({ expiresAt, ttlSeconds }) => expiresAt !== undefined || typeof ttlSeconds === "number",
     );
     this.live += 1;
     if (expires) this.expiring += 1;
     if (this.demands.size >= BUCKETS_MAX && !this.demands.has(bucket)) return;
     const demands = this.demands.getOrInsertComputed(bucket, () => ({
-      lasting: 0,
+      inheriting: 0,
       valueBytesMax: 0,
       siblingsMax: 0,
     }));
-    if (!expires) demands.lasting += 1;
+    if (live.some((it) => it.value !== null && (it.expiresAt ?? it.ttlSeconds) === undefined))
+      demands.inheriting += 1;
     demands.siblingsMax = Math.max(demands.siblingsMax, live.length);
     for (const { value } of live)
       demands.valueBytesMax = Math.max(demands.valueBytesMax, value?.length ?? 0);

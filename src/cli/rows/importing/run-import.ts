@@ -9,7 +9,7 @@ import { LeadingSlashWarning } from "../leading-slash-warning.ts";
 import { NodeClock } from "../node-clock.ts";
 import { Progress } from "../progress.ts";
 import type { Choice } from "../reading/reading.ts";
-import { MixedBuckets, RowBuckets } from "../row-buckets.ts";
+import { BucketConflict, RowBuckets } from "../row-buckets.ts";
 import { ROW_TIMEOUT_MS, RowClient } from "../row-client.ts";
 import { RowErrors } from "../row-errors.ts";
 import { RowWriter, unexpiredOf, type BucketRow } from "../row-writer.ts";
@@ -23,6 +23,12 @@ import { SeenKeys, TemporaryFileError } from "./seen-keys.ts";
 
 /** Enough rows to show whether the file was parsed as intended. */
 const SHOWN_MAX = 3;
+
+/** How messages name what has selected a bucket, by the origin of that setting. */
+const AMBIENT: ReadonlyMap<string | undefined, string> = new Map([
+  ["variable", "KV_BUCKET"],
+  ["profile", "the profile"],
+]);
 
 interface ImportFlags extends WriteFlags, Choice, CheckFlags {
   readonly concurrency: Concurrency;
@@ -47,8 +53,12 @@ export async function runImport(
   const flags = command.optsWithGlobals<ImportFlags>();
   const { bucket, concurrency, dryRun = false } = flags;
   const { output, shell } = terminal;
-  const isSelected = command.getOptionValueSource("bucket") !== "default";
-  const buckets = new RowBuckets({ bucket, isTyped: isSelected && flags.keepBuckets !== true });
+  const origin = flags.keepBuckets === true ? undefined : command.getOptionValueSource("bucket");
+  const buckets = new RowBuckets({
+    bucket,
+    isTyped: origin === "cli",
+    ambient: AMBIENT.get(origin),
+  });
   await using input = await (isRedisUrl(from) ? openRedisInput : openFileInput)(
     from,
     flags,
@@ -112,7 +122,7 @@ async function checkRows({ flags, input, buckets, clock, output, shell }: Job): 
         tally.refused += 1;
         tally.exitCodes.add(exitCodeOf(error));
         await errors.report(entry, error);
-        if (error instanceof MixedBuckets || error instanceof TemporaryFileError) break;
+        if (error instanceof BucketConflict || error instanceof TemporaryFileError) break;
       }
       progress.row(entry);
     }

@@ -24,9 +24,10 @@ export class EtcdResponses {
     this.#hasValues ||= fields.has("value");
     if (!this.#keysOnly && Number(fields.get("lease") ?? 0) !== 0)
       throw new Unstorable("leases", "the key has a lease in etcd, and would never expire here");
-    return new Map([
+    return new Map<string, unknown>([
       ["key64", fields.get("key") ?? ""],
       ["value64", fields.get("value") ?? ""],
+      ["ttl", null],
     ]);
   }
 
@@ -65,6 +66,7 @@ export function consulRow(
   const row = new Map([
     ["key", fields.get("key")],
     ["value64", value === null ? "" : value],
+    ["ttl", null],
   ]);
   return { row, scope: JSON.stringify([fields.get("partition"), fields.get("namespace")]) };
 }

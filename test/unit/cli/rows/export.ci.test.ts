@@ -43,7 +43,8 @@ describe("kv export", () => {
     expect(result.stdout).toHaveLength(0);
     const expected = content
       .replace('{"key":"k50","value":"v50"}\n', "")
-      .replaceAll('{"key":', '{"bucket":"default","key":');
+      .replaceAll('{"key":', '{"bucket":"default","key":')
+      .replaceAll("}\n", ',"ttl":null}\n');
     expect(await readFile(copy, "utf8")).toBe(expected);
     const read = node.requests
       .flatMap(splitBatch)
@@ -192,7 +193,7 @@ describe("kv export", () => {
     await kv(["put", "a", "v", "-b", "copy"], { env });
     const argv = ["export", "-", "--keys", "-", "-b", "copy"];
     const { stdout } = await kv(argv, { env, stdin: '{"bucket":"default","key":"a"}' });
-    expect(stdout.toString()).toBe('{"bucket":"copy","key":"a","value":"v"}\n');
+    expect(stdout.toString()).toBe('{"bucket":"copy","key":"a","value":"v","ttl":null}\n');
   });
 
   test("export and import preserve the expiry time, and import skips expired rows", async () => {

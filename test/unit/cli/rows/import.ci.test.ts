@@ -41,16 +41,24 @@ describe("kv import", () => {
     expect(bytes?.headers).toMatchObject({ "content-type": "a/b", "content-encoding": "gzip" });
   });
 
-  test.for([
-    ["-b", ["-b", "report"], {}],
-    ["KV_BUCKET", [], { KV_BUCKET: "report" }],
-  ] as const)(
-    "%s overrides the rows' bucket, so that a copy never overwrites its source",
-    async ([, flags, env]) => {
+  test("stops at a row whose bucket is not that of KV_BUCKET, and names both ways out", async () => {
+    await using node = await FakeNode.open(importTarget(() => WRITTEN));
+    const stdin = `{"bucket":"report","key":"a","value":"1"}\n{"bucket":"orders","key":"b","value":"2"}\n${rows(9)}`;
+    const env = { KV_BUCKET: "report" };
+    const { exitCode, stderr } = await kv(["import", "-", "-e", node.url], { stdin, env });
+    expect(exitCode).toBe(2);
+    expect(stderr).toContain("the row is for bucket 'orders', but KV_BUCKET selects 'report'");
+    expect(stderr).toContain("Add -b report to store the rows there, or --keep-buckets");
+    expect(writes(node).map(({ path }) => path)).toEqual(["/v1/kv64/report/YQ"]);
+  });
+
+  test.for([{}, { KV_BUCKET: "orders" }])(
+    "-b overrides the rows' bucket, so that a copy never overwrites its source (%j)",
+    async (env) => {
       await using node = await FakeNode.open(importTarget(() => WRITTEN));
       const stdin =
         '{"bucket":"orders","key":"a","value":"1"}\n{"bucket":"orders","key":"b","value":"2"}';
-      const result = await kv(["import", "-", ...flags, "-e", node.url], { stdin, env });
+      const result = await kv(["import", "-", "-b", "report", "-e", node.url], { stdin, env });
       expect(result.exitCode).toBe(0);
       const buckets = new Set(writes(node).map(({ path }) => path.split("/")[3]));
       expect([...buckets]).toEqual(["report"]);

@@ -23,7 +23,9 @@ async function importFile(content: string, flags: readonly string[] = [], bucket
   expect(writes(node)).toEqual([]);
   const { exitCode, stdout, stderr } = await kv(argv);
   const stored = Object.fromEntries(storedTexts(node));
-  const ttls = writes(node).flatMap(({ query }) => query.getAll("ttl"));
+  const ttls = writes(node)
+    .flatMap(({ query }) => query.getAll("ttl"))
+    .filter((ttl) => /^\d/.test(ttl));
   return { preview, exitCode, summary: stdout.toString(), stderr, stored, ttls };
 }
 
