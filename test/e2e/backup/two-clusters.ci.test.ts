@@ -148,8 +148,7 @@ describe.skipIf(!needsCommit(RELEASE_0_7_0))("without a cluster identity", () =>
     await scenario.deleteInA("a-deleted");
     await scenario.restore(await scenario.backUp(a, "current", "--since", full));
     expect(await scenario.standbyKeys()).toEqual(["a", "both"]);
-    await scenario.backUp(b, "0.7.0");
-    await scenario.restore(scenario.folder);
+    await scenario.restore(await scenario.backUp(b, "0.7.0"));
     expect(await scenario.standbyKeys()).toEqual(["a", "b", "both"]);
   });
 });
@@ -174,10 +173,13 @@ test.for(["lww", "siblings", "strong"] as const)(
 test("the backup of a rebuilt, empty cluster deletes nothing until --ignore-identity is given", async () => {
   const scenario = await Scenario.of({}, { a: KEYS.a, b: [] });
   await scenario.restore(await scenario.backUp(a));
-  await scenario.backUp(b);
-  const { exitCode, stderr } = await scenario.restore(scenario.folder);
+  const rebuilt = await scenario.backUp(b);
+  expect(await scenario.restore(scenario.folder)).toMatchObject({
+    exitCode: 2,
+    stderr: expect.stringContaining("has backups of several clusters with the id 'test'"),
+  });
+  const { exitCode, stderr } = await scenario.restore(rebuilt);
   expect(exitCode).toBe(0);
-  expect(stderr).toContain("has backups of several clusters with the id 'test'");
   expect(stderr).toContain("restore again with --ignore-identity");
   expect(await scenario.standbyKeys()).toEqual(KEYS.a);
   expect(await scenario.restore(scenario.folder, ["--ignore-identity"])).toMatchObject({
@@ -187,7 +189,7 @@ test("the backup of a rebuilt, empty cluster deletes nothing until --ignore-iden
   expect(await scenario.standbyKeys()).toEqual([]);
 });
 
-test("two clusters that share a directory keep separate chains, and an update must name its file", async () => {
+test("two clusters that share a directory keep separate chains, and a restore must name its file", async () => {
   const scenario = await Scenario.of({ changes: "on" }, KEYS);
   const since = ["--since", scenario.folder];
   await scenario.backUp(a);
@@ -201,7 +203,7 @@ test("two clusters that share a directory keep separate chains, and an update mu
   expect((await kv(["backup", "ls", scenario.folder, "-o", "table"])).stdout.toString()).toContain(
     "CLUSTER IDENTITY",
   );
-  expect(await scenario.restore(scenario.folder)).toMatchObject({
+  expect(await scenario.restore(scenario.folder, [])).toMatchObject({
     exitCode: 2,
     stderr: expect.stringContaining("Name a backup file"),
   });

@@ -152,7 +152,7 @@ async function restore(
     flags.prefix === undefined ? undefined : keyOf(flags.prefix, flags.keyEncoding ?? "utf8");
   await using chain = await Chain.named(path, shell, flags.only);
   const file = chain.last.path === path ? undefined : chain.last.path;
-  if (file !== undefined) await checkFolder({ path, chain, flags }, output);
+  if (file !== undefined) await checkFolder(path, chain, flags);
   const copies = wantedOf(chain, flags.only);
   await verifyShown(chain, { quiet: flags.quiet === true, shell });
   const rows = new LatestRows(
@@ -271,15 +271,8 @@ async function warnOfProperties(plans: readonly BucketPlan[], output: Output): P
     await output.warn(text);
 }
 
-/** @throws CliError if the restore would overwrite or delete keys with whichever of two clusters was backed up last */
-async function checkFolder(
-  {
-    path,
-    chain,
-    flags,
-  }: { readonly path: string; readonly chain: Chain; readonly flags: RestoreFlags },
-  output: Output,
-): Promise<void> {
+/** @throws CliError if the restore would take the keys of whichever of two clusters was backed up last */
+async function checkFolder(path: string, chain: Chain, flags: RestoreFlags): Promise<void> {
   const { clusterId } = chain.last.manifest;
   const lost = await lostClusterBackup(chain.last.manifest, path);
   if (lost !== undefined && flags.ignoreIdentity !== true) {
@@ -290,16 +283,13 @@ async function checkFolder(
     );
   }
   const use = await useOf(clusterId, path);
-  if (use === "single") return;
-  const problem = `'${path}' has backups of several clusters with the id '${clusterId}'`;
-  if (use === "shared" && (flags.existing === "replace" || flags.applyDeletes === true)) {
-    throw new CliError(
-      EXIT.usage,
-      `${problem}; nothing was restored`,
-      "Name a backup file instead of the directory. kv backup ls shows the cluster of each.",
-    );
-  }
-  await output.warn(`${problem}, which kv backup ls shows; using the newest, '${chain.last.path}'`);
+  // The flag says that the newest cluster is a rebuild of the one before.
+  if (use === "single" || (use === "succession" && flags.ignoreIdentity === true)) return;
+  throw new CliError(
+    EXIT.usage,
+    `'${path}' has backups of several clusters with the id '${clusterId}'; nothing was restored`,
+    `Name a backup file instead of the directory, or give each cluster its own. The newest is '${chain.last.path}', and kv backup ls shows the cluster of each.`,
+  );
 }
 
 async function noteConsistency(
