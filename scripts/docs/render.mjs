@@ -77,7 +77,7 @@ export function renderKv(program, { exit, exitDoc, settings, nodeFlags }) {
     "## Shared options",
     table(["option", "meaning"], [...shared.values()]),
     "## Settings",
-    "You can put frequently used settings in environment variables or save them in a profile. The order of precedence is flag, variable, profile, default. The exception is a profile selected with `--profile`, which overrides the variables. If a profile or the environment sets both endpoints and credentials, those credentials go to other endpoints only if `--profile` or their own flag names them. [`kv config show --origin`](#kv-config-show) shows where each value comes from. An empty `KV_PROFILE`, `KV_ENDPOINTS` or `KV_BUCKET` is an error.",
+    "You can put frequently used settings in environment variables or save them in a profile. The order of precedence is flag, variable, profile, default. The exception is a profile selected with `--profile`, which overrides the variables. If a profile or the environment sets both endpoints and credentials, those credentials go to other endpoints only if `--profile` or their own flag names them. [`kv config show --origin`](#kv-config-show) shows where each value comes from. An empty `KV_PROFILE`, `KV_ENDPOINTS` or `KV_BUCKET` is an error. So is a command that relies on the default profile while `kv dev` runs in its directory, or at a terminal after `kv init` has added another profile, until you choose with `kv profile use`.",
     `The variables are ${Object.values(settings)
       .map(({ variable }) => `\`${variable}\``)
       .join(", ")}. \`KV_TIMEOUT\` is the ${settings.timeout.doc}.`,

@@ -79,7 +79,7 @@ export async function run(argv: readonly string[], shell: Shell): Promise<number
   const outputOf = () => new Output(outputOptions(program.opts<GlobalFlags>()), shell);
   let withheld: string | undefined;
   program.hook("preAction", async (_program, command) => {
-    withheld = await applySettings(command, shell.env, devEndpoints);
+    withheld = await applySettings(command, shell, devEndpoints);
     const ineffective = ineffectiveFlags(command, shell.env);
     if (ineffective !== undefined) await outputOf().warn(ineffective);
   });

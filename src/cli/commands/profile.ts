@@ -86,6 +86,7 @@ function addUse(group: KvCommand, { env }: Shell): void {
         profileOf(profiles, name);
         return { current: name, profiles };
       });
+      await fileOf(env).clearCandidate();
       await output.note(
         name === NO_PROFILE
           ? "there is no default profile now"

@@ -50,6 +50,8 @@ export async function saveProfile(
   const file = ProfileFile.of(env);
   if (file === undefined)
     return ["kv", "-e", now.join(), "--ca", ca, "--token-file", token].map(shellWord).join(" ");
+  const earlier = await file.read();
+  if (earlier.current !== undefined && !earlier.profiles.has(name)) await file.setCandidate(name);
   await file.change(({ current, profiles }) => {
     const old = before && profiles.get(name);
     const was = old && [...before.nodes.map(endpointOf), ...replacedEndpoints(before, nodes)];

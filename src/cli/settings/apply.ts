@@ -1,4 +1,6 @@
 import type { Command } from "commander";
+import type { Shell } from "../shell.ts";
+import { checkDefaultCluster } from "./default-cluster.ts";
 import type { GlobalFlags } from "./global-flags.ts";
 import {
   effectiveSettings,
@@ -28,6 +30,9 @@ const WITHOUT_PROFILE = new Set([
 /** For these commands the endpoints are the subject and not a way to the cluster, so their default never grows. */
 const WITHOUT_FAILOVER = new Set(["debug profile", "proxy-config"]);
 
+/** These read the profile, but send nothing to its cluster. */
+const WITHOUT_REQUESTS = new Set(["config show", "install"]);
+
 /** Endpoints that replace the fixed default; undefined if there are none. */
 type FindEndpoints = (env: Env) => Promise<string | undefined>;
 
@@ -37,7 +42,7 @@ type FindEndpoints = (env: Env) => Promise<string | undefined>;
  */
 export async function applySettings(
   command: Command,
-  env: Env,
+  { env, stderr }: Pick<Shell, "env" | "stderr">,
   devEndpoints: FindEndpoints,
 ): Promise<string | undefined> {
   const chain = chainOf(command);
@@ -45,11 +50,16 @@ export async function applySettings(
     !WITHOUT_PROFILE.has(chain.at(-2)?.name() ?? "") && usersFileOf(command, env) === undefined;
   if (needsProfile) refuseEmptyTargets(command, chain, env);
   const profile = needsProfile ? await profileFor(command, env) : undefined;
-  for (const { name, value, origin } of await resolveSettings(command, {
-    env,
-    profile,
-    devEndpoints,
-  })) {
+  const settings = await resolveSettings(command, { env, profile, devEndpoints });
+  const usesDefaultCluster =
+    profile?.isExplicit === false &&
+    (env["KV_PROFILE"] ?? "") === "" &&
+    settings.some(({ name, origin }) => name === "endpoints" && origin === "profile");
+  if (usesDefaultCluster && !WITHOUT_REQUESTS.has(pathOf(command))) {
+    const dev = await devEndpoints(env);
+    await checkDefaultCluster(profile, { env, dev, isTerminal: stderr.isTTY === true });
+  }
+  for (const { name, value, origin } of settings) {
     if (origin === "flag" || value === null) continue;
     const owner = chain.find(({ options }) => options.some((one) => one.attributeName() === name));
     owner?.setOptionValueWithSource(name, value, origin);

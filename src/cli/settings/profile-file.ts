@@ -1,5 +1,5 @@
-import { readFile } from "node:fs/promises";
-import { isAbsolute, join } from "node:path";
+import { readFile, rm } from "node:fs/promises";
+import { dirname, isAbsolute, join } from "node:path";
 import { fileText } from "../../node/io/files/file-text.ts";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { changeFile } from "../files/change-file.ts";
@@ -14,9 +14,12 @@ const MODES = { file: 0o600, folder: 0o700 };
 /** The file of a user's profiles. A damaged one is never overwritten, so nothing in it is lost. */
 export class ProfileFile {
   readonly path: string;
+  /** Separate, because earlier releases reject a profiles file with a field that they do not know. */
+  readonly #candidatePath: string;
 
   private constructor(path: string) {
     this.path = path;
+    this.#candidatePath = join(dirname(path), "default-candidate");
   }
 
   /** @returns undefined where the user has no home directory. */
@@ -44,6 +47,24 @@ export class ProfileFile {
 
   change(change: (profiles: Profiles) => Profiles): Promise<void> {
     return changeFile(this.path, async () => profilesText(change(await this.read())), MODES);
+  }
+
+  /** The profile that `kv init` has added beside the default one, until the user chooses between them. */
+  async candidate(): Promise<string | undefined> {
+    const name = await readFile(this.#candidatePath, "utf8").catch((error: unknown) => {
+      if (hasErrno(error, "ENOENT")) return "";
+      throw fileError("read", this.#candidatePath, error);
+    });
+    const { current, profiles } = await this.read();
+    return name !== current && profiles.has(name) ? name : undefined;
+  }
+
+  setCandidate(name: string): Promise<void> {
+    return changeFile(this.#candidatePath, async () => name, MODES);
+  }
+
+  clearCandidate(): Promise<void> {
+    return rm(this.#candidatePath, { force: true });
   }
 }
 

@@ -41,6 +41,20 @@ async function settings(argv: readonly string[], variables = env) {
   );
 }
 
+test("after kv init has added a cluster, a person must choose the default, and a script keeps it", async () => {
+  await using production = await FakeNode.open(storesValues());
+  await kv(["profile", "save", "prod", "-e", production.url], { env });
+  await kv(["profile", "use", "prod"], { env });
+  expect((await kv(["init", join(home, "staging"), "127.0.0.1"], { env })).exitCode).toBe(0);
+  const put = (terminal: boolean) => kv(["put", "k", "v"], { env, terminal });
+  const { exitCode, stderr } = await put(true);
+  expect([exitCode, stderr]).toEqual([2, expect.stringContaining("kv profile use staging")]);
+  expect(production.requests).toEqual([]);
+  expect((await put(false)).exitCode).toBe(0);
+  await kv(["profile", "use", "prod"], { env });
+  expect((await put(true)).exitCode).toBe(0);
+});
+
 describe("an empty variable", () => {
   test.each(["KV_PROFILE", "KV_ENDPOINTS", "KV_BUCKET"])(
     "%s does not fall back to the default profile",
@@ -354,6 +368,20 @@ describe("beside a running kv dev", () => {
     expect(await settings([], { ...env, KV_ENDPOINTS: FIRST })).toMatchObject({
       endpoints: { value: FIRST },
     });
+  });
+
+  test("a command does not go to the default profile's cluster unless it names that profile", async () => {
+    await using production = await FakeNode.open(storesValues());
+    await kv(["profile", "save", "prod", "-e", production.url], { env });
+    await kv(["profile", "use", "prod"], { env });
+    await holdLock(ALL);
+    const { exitCode, stderr } = await kv(["put", "k", "v"], { env });
+    expect([exitCode, stderr]).toEqual([2, expect.stringContaining("none for kv dev, or prod")]);
+    expect(production.requests).toEqual([]);
+    expect((await kv(["put", "k", "v", "--profile", "prod"], { env })).exitCode).toBe(0);
+    const named = { ...env, KV_PROFILE: "prod" };
+    expect((await kv(["put", "k", "v"], { env: named })).exitCode).toBe(0);
+    expect(await settings(["--profile", "none"])).toMatchObject({ endpoints: { from: "kv dev" } });
   });
 
   test("kv proxy-config still lists only the default endpoint", async () => {
