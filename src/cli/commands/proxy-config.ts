@@ -1,4 +1,4 @@
-import { Argument, type Command } from "commander";
+import { Argument, Option, type Command } from "commander";
 import { parseEndpoint } from "../../client/endpoints/parse-endpoint.ts";
 import { addressText, parseAddress } from "../../core/address.ts";
 import { OPTIONS } from "../../core/config/config.ts";
@@ -51,11 +51,13 @@ export function addProxyConfig(program: KvCommand, shell: Shell): void {
       "--discover",
       "use the nodes of the cluster at -e, except leaving members and coordinator-only nodes of unknown host",
     )
-    .option(
-      "--listen <[HOST:]PORT>",
-      "where the proxy listens; HOST is required, unless it serves HTTPS for nodes beyond loopback",
-      asUsage("--listen", listenAddress),
-      "8080",
+    .addOption(
+      new Option(
+        "--listen <[HOST:]PORT>",
+        "where the proxy listens; required with HOST, unless it serves HTTPS for nodes beyond loopback",
+      )
+        .argParser(asUsage("--listen", listenAddress))
+        .default("8080", "in that case, 8080"),
     )
     .option(
       "--resolver <IP[:PORT],…>",

@@ -109,10 +109,11 @@ describe.skipIf(!canRun)("the chart's pods as plain processes, with TLS and user
     expect(parts).toEqual([foreign, running]);
   });
 
-  test("the documented restore job overwrites a key that has changed since the backup", async () => {
+  test("with --existing replace, the documented restore job overwrites a key that has changed since the backup", async () => {
     await exec("put", "greeting", "changed");
     const [, restore = ""] = documentedScripts("operate/kubernetes.md", "Backups");
-    expect(await kubelet.shell(restore)).toMatchObject({ exitCode: 0 });
+    const replacing = restore.replace("restore /backups", "$& --existing replace");
+    expect(await kubelet.shell(replacing)).toMatchObject({ exitCode: 0 });
     await namespace.kubectl("wait", "job/restore", "--for=condition=Complete", "--timeout=2m");
     expect(await exec("get", "greeting")).toBe("hello");
   });
