@@ -105,7 +105,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "bucket-read-only": {
     title: "The bucket is a read-only mirror",
-    doc: "For example, this site is a mirror's target, is being demoted, or has diverged from its peer. After a failover, the old source also refuses reads of `strong` keys. Send writes to the mirror's other site. If that site is lost, `kv mirror promote BUCKET --force` makes a target with a complete copy writable. `outcome` is `unknown` if the write, or an earlier attempt, may have been applied before the bucket became read-only.",
+    doc: "For example, this site is a mirror's target, is being demoted, or has diverged from its peer. Such a site also refuses reads of `strong` keys, unless it is a target with `kv mirror set --stale-reads allow`. Send writes to the mirror's other site. If that site is lost, `kv mirror promote BUCKET --force` makes a target with a complete copy writable. `outcome` is `unknown` if the write, or an earlier attempt, may have been applied before the bucket became read-only.",
   },
   "bucket-not-ready": {
     title: "The mirror's initial copy is incomplete",

@@ -138,8 +138,8 @@ export interface Mirror {
   readonly isRestored?: boolean | undefined;
   readonly isPeerRestored?: boolean | undefined;
   /**
-   * As a target, this site refuses reads of `strong` keys. It is set when a source becomes a target, because its clients
-   * may not have moved, and they rely on current values.
+   * As a target, this site refuses reads of `strong` keys, whose clients rely on current values. It is set whenever a site
+   * becomes a target. The stored mirrors of earlier releases lack it, and serve those reads.
    */
   readonly refusesStaleReads?: boolean | undefined;
   /** The size of the tombstones and expired values that a member keeps for the peer before it detaches. */
@@ -315,7 +315,7 @@ function hasReadableCopy({ phase, collected }: Mirror): boolean {
 }
 
 /**
- * The error for a client's read of a `strong` key, if the other site has taken over from this one, or may have. A client
+ * The error for a client's read of a `strong` key, if the other site takes the writes, or may. A client
  * that only reads would otherwise never notice that it gets old values. Listings and the change feed still work, because
  * a backup must be able to save the writes that only this site has.
  */
@@ -337,7 +337,7 @@ export function outdatedCopyRefusal(
   if (mirror.phase === "demoting") return refusal(`the mirror of '${bucket}' is being promoted`);
   if (mirror.refusesStaleReads !== true) return undefined;
   return refusal(
-    `this site is no longer the source of '${bucket}', so its values can be out of date`,
+    `this site is not the source of '${bucket}', so its values can be out of date`,
     `, or allow stale reads here with 'kv mirror set ${bucket} --stale-reads allow'`,
   );
 }

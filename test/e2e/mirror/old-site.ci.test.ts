@@ -4,7 +4,7 @@ import { startSites } from "../../support/processes/sites.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { contentsOf } from "./support.ts";
 
-test("a site that knows of its replacement refuses reads of strong keys, but can be backed up", async () => {
+test("a new target and a replaced source refuse reads of strong keys, but can be backed up", async () => {
   await using sites = await startSites({ nodes: 1 });
   const { a, b } = sites;
   const options = { bucket: "accounts", timeoutMs: 30_000 };
@@ -13,12 +13,14 @@ test("a site that knows of its replacement refuses reads of strong keys, but can
   await sites.addMirror(bucket);
   await a.client.put("ada", "old", options);
   await b.caughtUp(bucket);
+  const refused = { code: "bucket-read-only" };
+  await expect(b.client.get("ada", options)).rejects.toMatchObject(refused);
+  await b.kv("mirror", "set", bucket, "--stale-reads", "allow");
   expect((await b.client.get("ada", options)).text()).toBe("old");
   await b.kv("mirror", "promote", bucket, "--force", "--yes");
   await b.client.put("ada", "new", options);
   await a.until(bucket, ({ state }) => state === "diverged");
 
-  const refused = { code: "bucket-read-only" };
   for (const key of ["ada", "absent"])
     await expect(a.client.get(key, options)).rejects.toMatchObject(refused);
   const keys = [{ bucket, key: "ada" }];

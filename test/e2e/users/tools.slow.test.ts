@@ -40,7 +40,7 @@ test("a token is printed although the response to its change is lost", async () 
   expect(changes).toBe(4);
 });
 
-test("a restore stops, and a mirror warns, if they would copy protected keys into an open cluster", async () => {
+test("a restore and a mirror stop if they would copy protected keys into an open cluster", async () => {
   const folder = temporaryFolder();
   const [backup, mirrorTokens] = [join(folder, "backup"), join(folder, "tokens.json")];
   await writeFile(mirrorTokens, JSON.stringify({ peers: [{ urls: [n1.url], token: ada }] }));
@@ -53,9 +53,10 @@ test("a restore stops, and a mirror warns, if they would copy protected keys int
   expect(await there(`backup restore ${backup}`)).toMatchObject(exitWith(4, "cluster had users"));
   expect((await here(`backup restore ${backup}`)).stderr).not.toContain("had users");
   await printed(here(`mirror add default --to ${open.urls.join()}`));
-  expect((await there(`mirror add default --from ${n1.url}`)).stderr).toContain(
-    "no users of its own",
-  );
+  const add = `mirror add default --from ${n1.url}`;
+  expect(await there(add)).toMatchObject(exitWith(4, "add --allow-anonymous"));
+  expect((await there("mirror status default")).exitCode).toBe(3);
+  await printed(there(`${add} --allow-anonymous`));
   expect((await there("status")).stdout.toString()).toContain("no users of its own");
 });
 

@@ -20,10 +20,10 @@ import { openClient } from "../../open-client.ts";
 import { openSource } from "../../rows/source.ts";
 import { explicitTimeout } from "../../settings/apply.ts";
 import type { Shell } from "../../shell.ts";
-import { warnOfOpenSite } from "../../users/open-cluster.ts";
+import { checkMirrorExposure } from "../../users/open-cluster.ts";
 import { endpointsOf } from "../../settings/global-flags.ts";
 
-type Switch = "all" | "force" | "cancel" | "yes" | "listAtRisk";
+type Switch = "all" | "allowAnonymous" | "force" | "cancel" | "yes" | "listAtRisk";
 
 interface MirrorFlags extends AddFlags, Partial<Record<Switch, boolean>> {
   readonly peer?: readonly string[];
@@ -96,11 +96,11 @@ async function execute(
   const isWait = flags.wait === true || ["promote", "verify"].includes(command.name());
   const timeoutMs = (isWait ? undefined : flags.timeout) ?? CHANGE_MS_MAX;
   const client = new MirrorClient(kv, { timeoutMs, signal: shell.signal });
-  if (command.name() === "add" && flags.from !== undefined)
-    await warnOfOpenSite(
-      { client: kv, endpoints: endpointsOf(flags), signal: shell.signal },
-      output,
-    );
+  // Only `add` has these flags.
+  const senders = flags.from ?? (flags.twoWay === true ? flags.to : undefined);
+  const access = { client: kv, endpoints: endpointsOf(flags), signal: shell.signal };
+  if (senders !== undefined && flags.allowAnonymous !== true)
+    await checkMirrorExposure(senders, access);
   const buckets = flags.all === true && all ? await all.select(client, flags) : named;
   const [isSingle, selection] = [named.length === 1, named.join(" ") || "--all"];
   const mirrors = await run({ buckets, isSingle, selection, client, output, shell, waitMs }, flags);
@@ -141,6 +141,7 @@ function addSetUp(define: Define): void {
     .option("--two-way", "both sites accept writes (lww and siblings); give it at both")
     .option("--retained-bytes-max <SIZE>", `${RETAINED_DOC} (1GiB unless given)`, size)
     .option("--replace", "with --from: accept a bucket that has keys; it then needs a reseed")
+    .option("--allow-anonymous", "copy protected keys into a cluster that serves everybody")
     .option("--wait", `with --from: ${WAIT_DOC}`)
     .examples(
       "kv mirror add orders --to https://west.example:8443",
@@ -163,7 +164,7 @@ function addSetUp(define: Define): void {
     .addOption(
       new Option(
         "--stale-reads <WHAT>",
-        "whether this target serves reads of strong keys; a failover makes the old source refuse them",
+        "whether this target serves reads of strong keys; a site that becomes a target refuses them",
       ).choices(["allow", "refuse"]),
     )
     .examples(

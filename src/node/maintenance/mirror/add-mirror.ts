@@ -89,7 +89,8 @@ export async function addMirror(
   }
   const source = await availableSource(bucket, added, modules);
   const { id: peerId, site: peerSite } = source.mirror;
-  const paired = withUsers(withFinalPeer({ ...added, peerId, peerSite }, source), source);
+  const reads = source.properties.mode === "strong" && { refusesStaleReads: true };
+  const paired = withUsers(withFinalPeer({ ...added, peerId, peerSite, ...reads }, source), source);
   const properties = copiedProperties(source.properties);
   if (!config.buckets.has(bucket))
     return localSite.change(bucket, previous, enterPhase(paired, "joining"), {

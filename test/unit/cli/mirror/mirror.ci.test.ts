@@ -114,9 +114,10 @@ test.for([
 });
 
 test("kv mirror add --to sends its settings, and prints the command to run on the target cluster", async () => {
-  const result = await mirror("add b --to x,y --two-way --retained-bytes-max 2KiB", [
-    status({ state: "waiting" }),
-  ]);
+  const result = await mirror(
+    "add b --to x,y --two-way --retained-bytes-max 2KiB --allow-anonymous",
+    [status({ state: "waiting" })],
+  );
   expect(result.actions).toEqual([
     { action: "add", direction: "to", peerUrls: ["x", "y"], twoWay: true, retainedBytesMax: 2048 },
   ]);
@@ -130,8 +131,7 @@ test.for([
 ] as const)(
   "if the mirror's last state is '%s', kv mirror add --wait exits with %d",
   async ([state, exitCode]) => {
-    const result = await mirror("add b --from x --wait --timeout 1", [
-      status({ state: "joining" }),
+    const result = await mirror("add b --from x --allow-anonymous --wait --timeout 1", [
       status({ state }),
     ]);
     expect(result.exitCode).toBe(exitCode);
@@ -139,9 +139,10 @@ test.for([
 );
 
 test("kv mirror add --wait exits with 4 if the mirror already exists and reports a problem", async () => {
-  expect((await mirror("add b --from x --wait", [status({ problem: "no peer" })])).exitCode).toBe(
-    4,
-  );
+  expect(
+    (await mirror("add b --from x --allow-anonymous --wait", [status({ problem: "no peer" })]))
+      .exitCode,
+  ).toBe(4);
 });
 
 test("an import into a read-only mirror stops instead of trying every row", async () => {
@@ -297,7 +298,10 @@ test("kv mirror add --wait ends if the source keeps following another site", asy
     now.mockReturnValue(performance.now() + 10_000);
     return status({ state: "joining", problem: SOURCE_IS_TAKEN })(request);
   };
-  const { exitCode, stderr } = await mirror("add b --from x --wait --timeout 60000", [ignored]);
+  const { exitCode, stderr } = await mirror(
+    "add b --from x --allow-anonymous --wait --timeout 60000",
+    [ignored],
+  );
   expect([exitCode, stderr]).toEqual([4, expect.stringContaining(`joining: ${SOURCE_IS_TAKEN}`)]);
 });
 
