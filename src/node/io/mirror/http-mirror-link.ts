@@ -40,6 +40,8 @@ const RESPONSE_MS_MAX = 600_000;
 /** After this long, a new connection uses the host's previous addresses. */
 const LOOKUP_PATIENCE_MS = 500;
 const STOPPING = "this node is stopping";
+const PLAINTEXT =
+  "the token is not sent in plaintext, because --mirror-ca is set; use an https:// URL in the mirror and in --mirror-tokens";
 
 type LinkOptions = MirrorFiles & Partial<Pick<Config, "mirrorProxy">>;
 
@@ -156,6 +158,8 @@ export class HttpMirrorLink implements MirrorLink {
 
   async #attempt(url: string, attempt: Attempt): Promise<Uint8Array> {
     if (this.#isClosed) throw new Error(STOPPING);
+    const needsTls = attempt.token !== undefined && this.#credentials.ca !== undefined;
+    if (needsTls && !url.startsWith("https:")) throw new Error(PLAINTEXT);
     const connection = this.#acquire(url);
     const { client } = connection;
     let mayBeStale = client.hasConnected;

@@ -57,6 +57,7 @@ async function open(
   peers: readonly object[] = [],
   env: Environment = {},
   mirrorProxy: Config["mirrorProxy"] = "none",
+  mirrorCa?: string,
 ) {
   const file = join(temporaryFolder(), "tokens.json");
   writeFileSync(file, JSON.stringify({ peers }));
@@ -67,7 +68,7 @@ async function open(
   };
   const telemetry = new RecordingTelemetry();
   const link = await HttpMirrorLink.open(
-    { mirrorTokens: file, mirrorProxy },
+    { mirrorTokens: file, mirrorProxy, mirrorCa },
     { clock: { ...systemClock, after }, env, telemetry },
   );
   onTestFinished(() => link.close());
@@ -180,6 +181,16 @@ test.each([
     await expect(readCredentials({ mirrorCa: file })).rejects.toThrow("no PEM certificate");
   },
 );
+
+test("with --mirror-ca, a token is never sent in plaintext", async () => {
+  const [withToken, without] = await Promise.all([peer(ok), peer(ok)]);
+  const ca = join(temporaryFolder(), "ca.pem");
+  writeFileSync(ca, tls.rootCertificates[0] ?? "");
+  const { request } = await open([{ urls: [withToken.url], token: "s3cret" }], {}, "none", ca);
+  expect(await request([withToken.url])).toContain("use an https:// URL");
+  expect(withToken.requests).toEqual([]);
+  expect(await request([without.url])).toBe("ok");
+});
 
 /** Nothing listens there. */
 const CLOSED = "http://127.0.0.1:1";
