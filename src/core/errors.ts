@@ -215,6 +215,14 @@ export function messageOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 
+/**
+ * Whether the caller has sent nothing invalid, which includes 429. The message of any other `KvError` may quote the
+ * caller's data.
+ */
+export function isServerError(error: unknown): boolean {
+  return !(error instanceof KvError) || error.status === 429 || error.status >= 500;
+}
+
 /** For `catch`: whether what was thrown is a KvError with one of these codes. */
 export function hasCode<Code extends ErrorCode>(
   error: unknown,

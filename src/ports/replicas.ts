@@ -1,4 +1,5 @@
 import type { NodeId } from "../core/ids.ts";
+import type { Instant } from "./clock.ts";
 import type { PeerHandler } from "./peer-handler.ts";
 
 /** What a replica is needed for: `read` for its stored record, `forward` to also act as the key's sequencer. */
@@ -22,6 +23,8 @@ export interface Replicas {
    * @returns the function that unsubscribes
    */
   whileSuspect(node: NodeId, onCheck: () => void): () => void;
+  /** Whether the failure detector has found the node silent, even to heartbeats, since then. False for this node. */
+  wasSilentSince(node: NodeId, since: Instant): boolean;
   /** Whether `suspect` is silent while `witness` responds quickly, so that the fault is not a general slowdown. */
   witnessesSilence(witness: NodeId, suspect: NodeId): boolean;
   /** Whether the node can act as a sequencer: it has reported neither a shutdown nor a full disk. */

@@ -14,7 +14,11 @@ import {
   type GuardModules,
   checkLease,
 } from "./config-guard.ts";
-import { OperationLog, type OperationLogOptions } from "./operation-log.ts";
+import {
+  OperationLog,
+  type OperationLogModules,
+  type OperationLogOptions,
+} from "./operation-log.ts";
 import { OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
 import type { Cohort } from "./running-operations.ts";
 import { TenantShares } from "../../core/limits/tenant-shares.ts";
@@ -27,7 +31,7 @@ export interface AdmissionOptions extends OperationLogOptions {
   readonly operationsMax: number;
 }
 
-export interface AdmissionModules extends ClusterModules, GuardModules {
+export interface AdmissionModules extends ClusterModules, GuardModules, OperationLogModules {
   /** @throws KvError `clock-unsafe` if clock skew is too large to coordinate requests */
   readonly checkClock: () => void;
 }

@@ -1,24 +1,29 @@
 import type { Mode } from "../../core/buckets/bucket.ts";
-import { KvError } from "../../core/errors.ts";
-import type { BucketName } from "../../core/ids.ts";
+import { isServerError, KvError } from "../../core/errors.ts";
+import type { BucketName, NodeId } from "../../core/ids.ts";
 import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
 import { keyHash, partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { traceFields } from "../../core/trace-context.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
 import type { Traced } from "../../ports/operations.ts";
-import type { LogFields, Telemetry } from "../../ports/telemetry.ts";
-import type { Deadline, LoggedPhase } from "../engine/deadline.ts";
+import type { Replicas } from "../../ports/replicas.ts";
+import type { LogFields } from "../../ports/telemetry.ts";
+import type { Deadline } from "../engine/deadline.ts";
 import type { OperationLabel } from "../../core/key-operations.ts";
 
 const LINES_PER_SECOND = 10;
 const LINES_BURST = 50;
-const TOO_MANY_REQUESTS = 429;
-const SERVER_ERROR_STATUS_MIN = 500;
-/** A replica is named as slow if one round waited for it for this share of the operation's duration. */
+/** A replica is named as slow if the rounds waited for it for this share of the operation's duration in total. */
 const SLOW_REPLICA_SHARE = 0.25;
+/** Shorter waits do not count, because even a quick round ends without its slowest replica. */
+const WAIT_SHARE_MIN = 0.05;
 
 export interface OperationLogOptions {
   readonly slowOperationMs: number;
+}
+
+export interface OperationLogModules extends BaseModules {
+  readonly replicas: Replicas;
 }
 
 interface EndedOperation {
@@ -43,13 +48,10 @@ interface EndedOperation {
  */
 export class OperationLog {
   readonly #slowOperationMs: number;
-  readonly #modules: { readonly clock: Clock; readonly telemetry: Telemetry };
+  readonly #modules: OperationLogModules;
   readonly #limiter = new LogRateLimiter({ perSecond: LINES_PER_SECOND, burst: LINES_BURST });
 
-  constructor(
-    { slowOperationMs }: OperationLogOptions,
-    modules: { readonly clock: Clock; readonly telemetry: Telemetry },
-  ) {
+  constructor({ slowOperationMs }: OperationLogOptions, modules: OperationLogModules) {
     this.#slowOperationMs = slowOperationMs;
     this.#modules = modules;
   }
@@ -58,7 +60,7 @@ export class OperationLog {
     const { error, durationMs } = operation;
     const failed = error !== undefined && isServerError(error);
     if (!failed && durationMs < this.#slowOperationMs) return;
-    const { clock, telemetry } = this.#modules;
+    const { clock, replicas, telemetry } = this.#modules;
     // The number of lines dropped since the last one; undefined if this line must be dropped too.
     const suppressed = this.#limiter.take(clock.now());
     if (suppressed === undefined) {
@@ -66,9 +68,7 @@ export class OperationLog {
       return;
     }
     const slowReplicas =
-      durationMs < this.#slowOperationMs
-        ? []
-        : slowReplicasOf(operation.deadline.phases(), durationMs);
+      durationMs < this.#slowOperationMs ? [] : slowReplicasOf(operation, replicas);
     const fields = {
       ...fieldsOf(operation),
       ...(slowReplicas.length > 0 && { slowReplicas }),
@@ -77,12 +77,6 @@ export class OperationLog {
     if (failed) telemetry.log.warn(fields, "an operation failed");
     else telemetry.log.info(fields, "an operation was slow");
   }
-}
-
-/** Includes 429: a client that is refused by a limit has sent nothing invalid. */
-function isServerError(error: unknown): boolean {
-  if (!(error instanceof KvError)) return true;
-  return error.status === TOO_MANY_REQUESTS || error.status >= SERVER_ERROR_STATUS_MIN;
 }
 
 function fieldsOf(operation: EndedOperation): LogFields {
@@ -98,7 +92,7 @@ function fieldsOf(operation: EndedOperation): LogFields {
     ...(traceparent !== undefined && { traceparent }),
     ...traceFields(deadline.span ?? request.span, traceparent),
     durationMs: Math.round(durationMs),
-    phases: deadline.phases(),
+    phases: deadline.phases().map(({ phase, ms, end, replicas }) => ({ phase, ms, end, replicas })),
     ...resultOf(error),
   };
 }
@@ -106,18 +100,33 @@ function fieldsOf(operation: EndedOperation): LogFields {
 /**
  * The replicas that delayed the operation. `phases`, one per round, has the same information, but with the replicas'
  * ids as field names, by which log stores cannot group.
+ *
+ * A sequencer that responds late may only have waited for the key's lock or for other replicas. If it is this node, its
+ * rounds are among the phases, and show which. Otherwise the only evidence here is the failure detector's.
  */
-function slowReplicasOf(phases: readonly LoggedPhase[], durationMs: number): readonly string[] {
-  const slow = new Set<string>();
-  for (const { ms, replicas = {} } of phases) {
-    for (const [replica, response] of Object.entries(replicas)) {
-      // A number is a response time. `silent`: no response by the end of the round. Any other text is a failure.
-      const waitedMs = response === "silent" ? ms : response;
-      if (typeof waitedMs !== "number") continue;
-      if (waitedMs >= SLOW_REPLICA_SHARE * durationMs) slow.add(replica);
+function slowReplicasOf(
+  { deadline, durationMs }: EndedOperation,
+  peers: Replicas,
+): readonly NodeId[] {
+  const wasSilent = (node: NodeId): boolean => peers.wasSilentSince(node, deadline.begunAt);
+  const culpritsOf = (replica: NodeId, waitsFor?: readonly NodeId[]): readonly NodeId[] => {
+    if (waitsFor === undefined || wasSilent(replica)) return [replica];
+    const silent = waitsFor.filter(wasSilent);
+    return silent.length === 0 && peers.isCongested(replica) ? [replica] : silent;
+  };
+  const totalsMs = new Map<NodeId, number>();
+  for (const { ms, replicas = {}, waitsFor } of deadline.phases()) {
+    for (const [replica, response] of Object.entries(replicas) as [NodeId, number | string][]) {
+      // A number is a response time. `silent`: no response by the end of the round. Any other text is a failure, and
+      // its time is known only for a sequencer, which is its round's only recipient.
+      const waitedMs = response === "silent" || waitsFor !== undefined ? ms : response;
+      if (typeof waitedMs !== "number" || waitedMs < WAIT_SHARE_MIN * durationMs) continue;
+      for (const node of culpritsOf(replica, waitsFor))
+        totalsMs.set(node, (totalsMs.get(node) ?? 0) + waitedMs);
     }
   }
-  return [...slow].toSorted();
+  const slow = [...totalsMs].filter(([, totalMs]) => totalMs >= SLOW_REPLICA_SHARE * durationMs);
+  return slow.map(([node]) => node).toSorted();
 }
 
 function resultOf(error: unknown): LogFields {

@@ -1,3 +1,4 @@
+import type { NodeId } from "../../core/ids.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 import { spanNameOf, type Span } from "../../ports/tracing.ts";
 
@@ -8,6 +9,8 @@ export interface LoggedPhase {
   readonly end?: string | undefined;
   /** Each replica's response time in milliseconds, or the reason for its failure. */
   readonly replicas?: Readonly<Record<string, number | string>>;
+  /** Set if the recipient ran rounds of its own, with these replicas. Its response time includes theirs. */
+  readonly waitsFor?: readonly NodeId[] | undefined;
 }
 
 interface PhaseSource {
@@ -43,6 +46,8 @@ export class Deadline {
   readonly span: Span | undefined;
   /** The same object for the operations of one batch, whose client waits for all of them. undefined for others. */
   batch: object | undefined;
+  /** Of the operation on this node that this is a part of. Its log line shows these rounds too. */
+  parent: Deadline | undefined;
   readonly #clock: Clock;
   #at: Instant;
   #phases: PhaseSource[] | undefined;
@@ -117,6 +122,7 @@ export class Deadline {
 
   /** Of the rounds that a batch runs in one fan-out, the log shows one that has failed, or else the slowest. */
   recordRound(round: PhaseSource, fanOut: object): void {
+    this.parent?.recordRound(round, fanOut);
     const phases = this.#phases;
     if (phases === undefined || fanOut !== this.#lastFanOut) this.#record(round, fanOut);
     else if (phases.at(-1)?.end === "met") phases[phases.length - 1] = round;

@@ -40,6 +40,8 @@ export interface Phase<I, T> {
   readonly sendsAtOnce?: boolean;
   /** The recipient runs the operation in rounds of its own. If it is local, only those make the engine busy. */
   readonly delegates?: boolean;
+  /** For the log: the replicas of those rounds. */
+  readonly waitsFor?: (item: I) => readonly NodeId[];
   /** It stores a new version. The simulator may let it reach only one replica, as if the node had crashed. */
   readonly storesVersion?: boolean;
 }

@@ -225,7 +225,8 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
       tookMs === undefined ? (failure ?? "silent") : Math.round(tookMs),
     ]);
     const replicas = Object.fromEntries(times) as Record<string, number | string>;
-    return { phase: labelOf(this.phase), ms: this.#tookMs, end: this.end, replicas };
+    const waitsFor = this.phase.waitsFor?.(this.item);
+    return { phase: labelOf(this.phase), ms: this.#tookMs, end: this.end, replicas, waitsFor };
   }
 }
 

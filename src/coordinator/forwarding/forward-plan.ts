@@ -58,6 +58,7 @@ export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
     isRetry,
     mustNotGrow,
     step,
+    origin: plan.deadline,
   };
 }
 

@@ -49,6 +49,7 @@ const FORWARD: Phase<Forward, SequencerResponse> = {
   name: "forward",
   label: FORWARD_LABEL,
   delegates: true,
+  waitsFor: ({ plan }) => plan.preferenceList,
   send: sendAlone,
   sendMany({ deadline, isLocal, node, span }, forwards, onResponse) {
     const modules = forwards[0]?.modules;
@@ -65,6 +66,7 @@ const STREAMED_FORWARD: Phase<Forward, SequencerResponse> = {
   name: "forward",
   label: FORWARD_LABEL,
   delegates: true,
+  waitsFor: ({ plan }) => plan.preferenceList,
   send: sendAlone,
   sendStreamed({ deadline, isLocal, node }, forwards, onResponse) {
     const modules = forwards[0]?.modules;

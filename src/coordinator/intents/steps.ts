@@ -42,6 +42,8 @@ export interface StepScope {
   /** Default: `FIRST_TRY_MS`. Repeating a step that is merely slow would only add to the load. */
   readonly firstTryMs?: number | undefined;
   readonly span?: Span | undefined;
+  /** Of the client's operation, whose log line shows the steps' rounds. */
+  readonly parent?: Deadline | undefined;
 }
 
 /** The client's write that a `lock` stages, or whose id a `reject` looks up. It is passed to the proposer as it is. */
@@ -132,6 +134,7 @@ class StepRun implements Caller<ForwardResult> {
     const timeoutMs = Math.min(firstTryMs * 2 ** this.#failures, until - clock.now());
     const span = scope.span?.child(`${step.kind} step`, { "db.namespace": bucketOfRecordKey(key) });
     const deadline = (this.#deadline = new Deadline(clock, timeoutMs, timeoutMs, span));
+    deadline.parent = scope.parent;
     const config = clusterConfig();
     this.#configVersion = config.version;
     try {

@@ -185,6 +185,7 @@ export class LocalSequencer implements Sequencer {
     if (deadline <= now) return onResponse({ kind: "refused", reason: "expired" });
     const own = new Deadline(clock, deadline - now, deadline - now, span);
     own.batch = batch;
+    if (request.origin instanceof Deadline) own.parent = request.origin;
     this.#serve(request, own, onResponse);
   }
 

@@ -318,6 +318,7 @@ export class Attempt implements Caller<AttemptEnd> {
       triesUntil: locksUntil,
       firstTryMs: this.#plan.firstTryMs,
       span,
+      parent: this.#plan.parent,
     };
     const sentAt = this.#modules.clock.now();
     const onResult = new Converting(caller, (result: StepResult) => {

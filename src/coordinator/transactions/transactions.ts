@@ -242,8 +242,9 @@ export class Transactions {
   #planOf(
     placed: readonly Placed<Pick<TransactionOperation, "condition">>[],
     writes: readonly (StepWrite | undefined)[],
-    { endsAt, span }: Deadline,
+    deadline: Deadline,
   ): TransactionPlan {
+    const { endsAt, span } = deadline;
     const { clock, clusterConfig } = this.#modules;
     // All transactions wait for their keys in this order, which prevents deadlocks.
     const participants = placed
@@ -279,6 +280,7 @@ export class Transactions {
       locksUntil: clock.now() + (endsAt - clock.now()) * LOCKING_SHARE,
       until: endsAt,
       span,
+      parent: deadline,
     };
   }
 }

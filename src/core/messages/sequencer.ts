@@ -67,6 +67,8 @@ export interface SequencerRequest {
    * update are then only staged, until the commit.
    */
   readonly step?: Step | undefined;
+  /** The coordinator's `Deadline`, for its log line. It is not sent, so only a sequencer on the same node has it. */
+  readonly origin?: object;
 }
 
 /** The result of the write on the sequencer. */

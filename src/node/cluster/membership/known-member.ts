@@ -73,6 +73,8 @@ export class KnownMember {
   clock = new PeerClock();
   /** Since when the failure detector has found the peer slow or unresponsive; undefined if it responds promptly. */
   suspectSince: number | undefined;
+  /** The latest check at which it was silent. */
+  silentAt: Instant | undefined;
   /** For this node's lease: when it sent the last heartbeat whose response showed no newer configuration. */
   leaseConfirmedAt: DualClockTime | undefined;
   /** When the peer first reported its present version. Its grants for older versions expire a lease time later. */

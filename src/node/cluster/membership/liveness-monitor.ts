@@ -151,6 +151,7 @@ export class LivenessMonitor {
       // Only `evaluate` marks an overdue peer as silent, so comparing with the status before it finds new suspicions.
       const before = detector.status(now);
       const status = member.evaluate(now, backlog?.lastsAt(now) === true);
+      if (status === "silent") member.silentAt = now;
       if (status === "silent" && before !== status) {
         telemetry.metrics.suspicions.with(peer).add();
         telemetry.log.info({ peer, patienceMs: detector.overdueAfterMs() }, "peer is suspect");

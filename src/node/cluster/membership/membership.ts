@@ -195,6 +195,10 @@ export class Membership {
     return this.#members.get(peer)?.isDistant === true;
   }
 
+  wasSilentSince(peer: NodeId, since: number): boolean {
+    return (this.#members.get(peer)?.silentAt ?? -Infinity) >= since;
+  }
+
   /** See `Replicas.witnessesSilence`. */
   witnessesSilence(witness: NodeId, suspect: NodeId): boolean {
     const since = this.#members.get(suspect)?.detector.silentSince;

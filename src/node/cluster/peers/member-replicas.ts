@@ -1,5 +1,6 @@
 import type { NodeId } from "../../../core/ids.ts";
 import type { RecordKey } from "../../../core/record-key.ts";
+import type { Instant } from "../../../ports/clock.ts";
 import type { Sequencer, Sequencers } from "../../../ports/sequencer.ts";
 import type { PeerHandler } from "../../../ports/peer-handler.ts";
 import type { Purpose, Replicas } from "../../../ports/replicas.ts";
@@ -71,6 +72,10 @@ export class MemberReplicas implements Replicas {
 
   whileSuspect(node: NodeId, onCheck: () => void): () => void {
     return this.#modules.membership.whileSuspect(node, onCheck);
+  }
+
+  wasSilentSince(node: NodeId, since: Instant): boolean {
+    return this.#modules.membership.wasSilentSince(node, since);
   }
 
   witnessesSilence(witness: NodeId, suspect: NodeId): boolean {

@@ -158,6 +158,8 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
     expect(fields.find(({ op }) => op === "write")).toMatchObject({
       mode: "siblings",
       phases: [
+        // The round that n1 ran as the sequencer.
+        { phase: "learn", end: "deadline" },
         { phase: "mint", replicas: { n1: "not-minted" } },
         { phase: "mint", end: "deadline" },
       ],

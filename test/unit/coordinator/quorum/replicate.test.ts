@@ -81,6 +81,7 @@ test("the replica that creates a version stores it locally first, so it has a co
             isCongested: () => false,
             isDistant: () => false,
             whileSuspect: () => () => {},
+            wasSilentSince: () => false,
             witnessesSilence: () => false,
             cost: () => 0,
           },

@@ -191,6 +191,7 @@ class ProposerFixture implements Replicas {
   isConnected = (): boolean => true;
   isPrompt = (): boolean => true;
   whileSuspect = () => (): void => {};
+  wasSilentSince = (): boolean => false;
   witnessesSilence = (): boolean => false;
   isCongested = (): boolean => false;
   isDistant = (): boolean => false;
