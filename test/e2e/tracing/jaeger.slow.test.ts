@@ -39,6 +39,7 @@ interface JaegerTrace {
   readonly processes: Readonly<Record<string, { serviceName: string }>>;
 }
 
+/** Jaeger 1.31, because conda-forge and Debian have no newer one. It lacks OTLP, so the nodes send Zipkin's format. */
 async function openJaeger(): Promise<AsyncDisposable & { ui: string; zipkin: string }> {
   const addresses = (await freePorts(LISTENERS.length)).map((port) => `127.0.0.1:${port}`);
   const flags = LISTENERS.map((flag, i) => `--${flag}=${addresses[i]}`);
