@@ -10,10 +10,10 @@ import type { Version } from "../../../src/core/version/version.ts";
 import { sleep } from "../../../src/ports/clock.ts";
 import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
+import { Turns } from "../../../src/simulation/test-cluster/seeded/turns.ts";
 import type { SiteName } from "../../support/virtual/site-network.ts";
 import { TwoSites } from "../../support/virtual/two-sites.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
-import { drain } from "../world/drain.ts";
 import type { Trace } from "../world/trace.ts";
 import { Ledger, versionText, Violation } from "./ledger.ts";
 import { pick, type MirrorScenario } from "./scenario.ts";
@@ -78,7 +78,7 @@ export class MirrorWorld {
     });
     const sites = await TwoSites.open({
       seed,
-      time: new VirtualTime({ drain }),
+      time: new VirtualTime({ drain: new Turns().drain }),
       bucket:
         scenario.bucket === "default" ? { mode, deletesKeptSeconds: DELETES_KEPT_SECONDS } : {},
       options: { ...OPTIONS, ...(collects && COLLECTING) },

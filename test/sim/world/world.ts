@@ -19,7 +19,6 @@ import {
 import type { DiskWork, SimulatedDisk } from "../../../src/simulation/adapters/simulated-disk.ts";
 import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
-import { drain } from "./drain.ts";
 import { Etags } from "../../../src/test-bench/workload/etags.ts";
 import { CollectedVersions } from "../../support/virtual/garbage-collected.ts";
 import { InferredLeases } from "./inferred-leases.ts";
@@ -31,6 +30,7 @@ import { isStrong, type Scenario } from "../scenario/scenario.ts";
 import { GroupStates } from "../states/group-states.ts";
 import type { Trace } from "./trace.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
+import { Turns } from "../../../src/simulation/test-cluster/seeded/turns.ts";
 import { Programs } from "./programs.ts";
 
 /** What a correct wall clock shows at instant 0. */
@@ -126,7 +126,7 @@ export class World {
     this.seenConfigs = isWatched ? new SeenConfigs() : undefined;
     this.inferredLeases = isStrong(scenario) ? new InferredLeases() : undefined;
     const onQuiescent = (): void => this.seenConfigs?.observe(this.machines, this.time.now());
-    this.time = new VirtualTime({ drain, onQuiescent, wallMs: WALL_MS });
+    this.time = new VirtualTime({ drain: new Turns().drain, onQuiescent, wallMs: WALL_MS });
     const count = scenario.nodes + (scenario.joiners ?? 0);
     const ids = Array.from({ length: count }, (_, i) => parseNodeId(`n${i + 1}`));
     const { n, r, w, recordCacheBytes, clockOffsetMaxMs, heartbeatEveryMs } = scenario;
