@@ -1435,9 +1435,10 @@ paths:
     get:
       operationId: getDebugState
       tags: [operators]
-      summary: Get this node's options and recent log lines
+      summary: Get this node's options, recent log lines and background jobs
       description: |
-        The response has no secrets, keys or values. `kv debug bundle` uses this path. Requires the role `operator`.
+        The response has no secrets, keys or values. `kv debug bundle` and `kv debug jobs` use this path. Requires the
+        role `operator`.
       responses:
         "200": { $ref: "#/components/responses/DebugState" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -3006,7 +3007,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Activity" }
     DebugState:
-      description: The node's options and recent log lines
+      description: The node's options, recent log lines and background jobs
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -4101,6 +4102,46 @@ components:
           description: Up to 1,000 recent log lines, the oldest first, and at most 100 with the same message.
           type: array
           items: { type: object }
+        nowMs:
+          description: The node's clock, in Unix milliseconds. A node of 0.11.0 sends neither this nor `jobs`.
+          type: integer
+          format: int64
+        jobs:
+          description: The background jobs of the node's main process, by name.
+          type: array
+          items: { $ref: "#/components/schemas/Job" }
+    Job:
+      description: A background job. Its counts start with the process, and its times are Unix milliseconds.
+      type: object
+      required: [name, purpose, state, runs, failures, consecutiveFailures]
+      additionalProperties: false
+      properties:
+        name: { type: string }
+        bucket: { description: Of a job that exists once for each mirror., type: string }
+        purpose: { type: string }
+        state:
+          description: An `idle` job waits for `nextRunAtMs`, or else for work.
+          enum: [running, idle, stopped, disabled]
+        runs: { type: integer, format: int64, minimum: 0 }
+        failures: { description: The runs in which something failed., type: integer, minimum: 0 }
+        consecutiveFailures: { type: integer, minimum: 0 }
+        lastRun:
+          description: The run in progress, which has no duration yet, or else the latest.
+          type: object
+          required: [startedAtMs]
+          additionalProperties: false
+          properties:
+            startedAtMs: { type: integer, format: int64 }
+            durationMs: { type: integer, format: int64, minimum: 0 }
+        nextRunAtMs: { type: integer, format: int64 }
+        lastError:
+          description: It stays after later runs have succeeded.
+          type: object
+          required: [atMs, message]
+          additionalProperties: false
+          properties:
+            atMs: { type: integer, format: int64 }
+            message: { type: string }
     Nodes:
       type: object
       required: [node, nodes, dev]

@@ -185,7 +185,7 @@ export async function startNode(
   // From now on, peers can request this node's status report.
   node.reports.open(() => ownReport(view, traffic.recent, processOf(config, node, resources)));
   for (const watched of [certificates, credentials, users, mirrorLink]) watched?.watch();
-  const seeder = initialUsers && createSeeder(initialUsers, node, view, telemetry.log);
+  const seeder = initialUsers && createSeeder(initialUsers, node, view, telemetry);
   for (const job of [traffic, load, seeder]) job?.start();
   if (storage !== undefined) priority.start();
   telemetry.log.info({ listen: api.address, usersFile: config.users }, "node is ready");
@@ -390,6 +390,7 @@ async function openResources(
   const traffic = new TrafficLog({
     clock: suspendAwareClock(systemClock),
     requests: telemetry.requests,
+    telemetry,
   });
   return {
     appliedFiles,

@@ -1,4 +1,6 @@
-/** What the routes under `/v1/debug` and the commands `kv debug` and `kv top` agree on. */
+import type { JobStatus } from "./jobs.ts";
+
+// What the routes under `/v1/debug` and the commands `kv debug` and `kv top` agree on.
 
 export const PROFILE_KINDS = ["cpu", "heap"] as const;
 export type ProfileKind = (typeof PROFILE_KINDS)[number];
@@ -64,4 +66,8 @@ export interface DebugState {
   readonly options: object;
   /** Recent log lines, the oldest first. */
   readonly events: readonly object[];
+  /** The node's clock, in Unix milliseconds. A node of 0.11.0 sends neither this nor `jobs`. */
+  readonly nowMs?: number;
+  /** Those of the main process, by name. */
+  readonly jobs?: readonly JobStatus[];
 }

@@ -91,6 +91,12 @@ export const METRICS = {
     help: "Worker processes that crashed, hung or failed to start; the log gives the reason",
     labels: [],
   },
+  jobFailures: {
+    kind: "counter",
+    name: "kv_job_failures_total",
+    help: "Runs of a background job in which something failed; `kv debug jobs` shows the last error",
+    labels: ["name"],
+  },
   retriedWrites: {
     kind: "counter",
     name: "kv_retried_writes_total",

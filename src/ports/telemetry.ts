@@ -1,3 +1,4 @@
+import type { JobRegistry } from "./jobs.ts";
 import type { METRICS, MetricName } from "./metrics.ts";
 import type { Tracer } from "./tracing.ts";
 
@@ -51,6 +52,7 @@ type LabelValues<L extends readonly string[]> = { readonly [I in keyof L]: strin
 export interface Telemetry {
   readonly log: Logger;
   readonly metrics: Metrics;
+  readonly jobs: JobRegistry;
   /** Undefined if tracing is off. */
   readonly tracer?: Tracer | undefined;
 }

@@ -1,8 +1,14 @@
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
+import type { JobName } from "../../ports/jobs.ts";
+import { JobRecord, type JobModules } from "./job-record.ts";
 
 const HELD_POLL_MS = 200;
 
 export interface Job {
+  /** Operators see the job under this name. undefined: it only reads the clock, so there is nothing to report. */
+  readonly name: JobName | undefined;
+  /** Of a job that exists once for each mirror. */
+  readonly bucket?: string;
   /** One run. A long one checks `isStopped` between its steps. @returns the delay before the next, if not `everyMs` */
   readonly run: () => Promise<number | void>;
   /** The delay after each run. Without it, the job runs only when it is woken. */
@@ -25,6 +31,7 @@ export class Worker {
   /** When the current run began, or its last `pause` ended. A job that paces itself measures its steps from here. */
   resumedAt: Instant = 0;
   readonly #job: Job;
+  readonly #record: JobRecord | undefined;
   readonly #pauses = new Map<Timer, () => void>();
   #timer: Timer | undefined;
   /** When the next run is due; Infinity if none is. */
@@ -33,10 +40,13 @@ export class Worker {
   #isRunning = false;
   #isStopped: boolean;
 
-  constructor(clock: Clock, job: Job) {
-    this.clock = clock;
+  constructor(modules: JobModules, job: Job) {
+    const { bucket, name } = job;
+    this.clock = modules.clock;
     this.#job = job;
+    this.#record = name && new JobRecord({ name, bucket }, modules);
     this.#isStopped = job.isDisabled === true;
+    if (this.#isStopped) this.#record?.stopped("disabled");
   }
 
   get isStopped(): boolean {
@@ -67,9 +77,15 @@ export class Worker {
     this.resumedAt = this.clock.now();
   }
 
+  /** Reports an error that the job handles itself. One that `run` throws is reported anyway. */
+  noteFailure(error: unknown): void {
+    this.#record?.failed(error);
+  }
+
   /** Ends all pauses, and begins no further run. Requests in flight are not cancelled. */
   stop(): void {
     this.#isStopped = true;
+    this.#record?.stopped("stopped");
     this.#timer?.cancel();
     for (const [timer, resolve] of this.#pauses) {
       timer.cancel();
@@ -97,6 +113,7 @@ export class Worker {
   /** Replaces the scheduled run. A delay of 0 or less runs the job synchronously, and Infinity schedules nothing. */
   #schedule(delayMs: number): void {
     this.#timer?.cancel();
+    this.#record?.scheduled(delayMs);
     if (this.#isStopped || delayMs === Infinity) return;
     if (delayMs > 0) this.#timer = this.clock.after(delayMs, () => this.#schedule(0));
     else this.#lastRun = this.#run();
@@ -109,9 +126,14 @@ export class Worker {
     this.#nextAt = Infinity;
     this.resumedAt = this.clock.now();
     let delayMs = everyMs;
+    this.#record?.began();
     try {
       delayMs = (await run()) ?? everyMs;
+      this.#record?.ended();
     } catch (error) {
+      this.#record?.failed(error);
+      this.#record?.ended();
+      this.#record?.scheduled(retryMs ?? Infinity);
       if (onError === undefined) throw error;
       onError(error);
       // The retry delay is spent inside the run, where `wake` cannot shorten it. The next run follows at once.

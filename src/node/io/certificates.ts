@@ -73,6 +73,7 @@ export class Certificates {
     this.#noteExpiry();
     const source = {
       what: WHAT,
+      job: "certificate-files" as const,
       read: () => this.#readRenewed(files),
       isSame,
       // A certificate and key that do not match may be in mid-renewal. `check` then throws, and the old pair stays in

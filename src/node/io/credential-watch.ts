@@ -53,7 +53,13 @@ export function watchCredentials(
   // A pipe, as in `--secret-file <(command)`, can be read only once.
   const isFile = (file: string): boolean =>
     statSync(file, { throwIfNoEntry: false })?.isFile() === true;
-  const source = { what: "secrets", read, isSame: () => true, apply: () => ({}) };
+  const source = {
+    what: "secrets",
+    job: "secret-files" as const,
+    read,
+    isSame: () => true,
+    apply: () => ({}),
+  };
   const isWatched = files.length > 0 && files.every(isFile);
   const watched = isWatched ? new WatchedFiles(source, undefined, modules) : undefined;
   return {

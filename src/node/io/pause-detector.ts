@@ -13,7 +13,10 @@ export class PauseDetector extends Worker {
   #pauseEndedAt: Instant = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock) {
-    super(clock, { run: async () => this.#tick(clock.now()), everyMs: TICK_MS });
+    super(
+      { clock },
+      { name: undefined, run: async () => this.#tick(clock.now()), everyMs: TICK_MS },
+    );
     this.#tickedAt = clock.now();
   }
 

@@ -118,6 +118,7 @@ export function systemTelemetry(opts: {
   return {
     log,
     metrics,
+    jobs: new Map(),
     requests,
     onScrape: (updateGauges) => void gaugeUpdaters.push(updateGauges),
     beforeScrape: (collect) => void collectors.push(collect),

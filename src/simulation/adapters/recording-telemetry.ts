@@ -1,3 +1,4 @@
+import type { JobRegistry } from "../../ports/jobs.ts";
 import { METRICS, type MetricName } from "../../ports/metrics.ts";
 import type { LogFields, Logger, Metrics, Telemetry } from "../../ports/telemetry.ts";
 
@@ -22,6 +23,7 @@ export class RecordingTelemetry implements Telemetry {
     debug: (fields, message) => this.lines.push({ level: "debug", fields, message }),
   };
   readonly metrics: Metrics;
+  readonly jobs: JobRegistry = new Map();
   readonly #series = new Map<MetricName, Map<string, Series>>();
 
   constructor() {

@@ -144,7 +144,7 @@ export class MemoryNode {
       isDamaged: () => false,
       isDraining: () => false,
     });
-    const traffic = new TrafficLog({ clock, requests: telemetry.requests });
+    const traffic = new TrafficLog({ clock, requests: telemetry.requests, telemetry });
     const process = (): ProcessView =>
       processView(config.listen, node.memberStatus.space, {
         memoryBytes: telemetry.usage().residentBytes,

@@ -160,6 +160,9 @@ describe("debug tools on a cluster with authentication, a coordinator-only node 
     expect(JSON.parse(read("n1/status.json"))).toMatchObject({ readiness: { ready: true } });
     expect(read("n1/metrics.txt")).toContain("kv_build_info");
     expect(read("n1/events.jsonl")).toContain("node is ready");
+    expect(JSON.parse(read("n1/jobs.json")).jobs).toContainEqual(
+      expect.objectContaining({ name: "users-file", lastError: expect.anything() }),
+    );
 
     const all = gunzipSync(readFileSync(file)).toString("latin1");
     expect(all).toContain("an operation failed");

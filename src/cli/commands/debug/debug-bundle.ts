@@ -21,8 +21,8 @@ export function addDebugBundle(group: KvCommand, shell: Shell): void {
     .command("bundle")
     .summary("collect status, options, metrics and recent events in one archive")
     .description(
-      "Saves the status, options, metrics and recent log lines of every node in -e as a .tar.gz file, for a bug " +
-        "report. It has no secrets, tokens, keys or values, but it does name hosts, paths, " +
+      "Saves the status, options, metrics, background jobs and recent log lines of every node in -e as a .tar.gz " +
+        "file, for a bug report. It has no secrets, tokens, keys or values, but it does name hosts, paths, " +
         "buckets and users. Exit code 0: it covers every node. 9: it was saved, but lacks something, as printed. " +
         "8: no endpoint responded.",
     )

@@ -82,7 +82,8 @@ export class BucketPurger extends Worker {
   #pendingReuse: { readonly version: number; readonly names: ReadonlySet<BucketName> } | undefined;
 
   constructor(modules: BucketPurgerModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "bucket-purge",
       run: () => this.#purgeRemoved(),
       firstMs: 0,
       retryMs: RETRY_MS,

@@ -27,7 +27,8 @@ export class ChangeRecovery extends Worker {
   #missingSince: Instant | undefined;
 
   constructor(modules: ChangeRecoveryModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "config-recovery",
       run: () => this.#check(),
       onError: (error) =>
         modules.telemetry.log.info(

@@ -59,7 +59,12 @@ export class Finaliser extends Worker {
   #lastFailure: string | undefined;
 
   constructor(options: FinaliserOptions, modules: FinaliserModules) {
-    super(modules.clock, { run: () => this.#check(), firstMs: 0, everyMs: POLL_MS });
+    super(modules, {
+      name: "finalisation",
+      run: () => this.#check(),
+      firstMs: 0,
+      everyMs: POLL_MS,
+    });
     this.#options = options;
     this.#modules = modules;
     this.#startedAt = modules.clock.now();
@@ -141,6 +146,7 @@ export class Finaliser extends Worker {
         "the upgrade is finalised: earlier releases can no longer join the cluster",
       );
     } catch (error) {
+      this.noteFailure(error);
       const why = messageOf(error);
       if (why !== this.#lastFailure)
         telemetry.log.info({ why }, "could not finalise the upgrade yet");

@@ -41,7 +41,8 @@ export class RemovedBucketNames extends Worker {
   #pollMs = POLL_MS_MIN;
 
   constructor(modules: RemovedBucketNamesModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "bucket-name-release",
       run: () => this.#round(),
       firstMs: 0,
       retryMs: POLL_MS_MAX,

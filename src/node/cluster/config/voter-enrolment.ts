@@ -40,7 +40,8 @@ export class VoterEnrolment extends Worker {
   readonly #modules: VoterEnrolmentModules;
 
   constructor(modules: VoterEnrolmentModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "voter-enrolment",
       run: () => this.#change(),
       retryMs: RETRY_MS,
       onError: (error) =>

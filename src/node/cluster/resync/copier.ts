@@ -13,6 +13,7 @@ import {
 import type { Instant } from "../../../ports/clock.ts";
 import type { CopyView } from "../../../ports/node-view.ts";
 import { StorageError } from "../../../ports/storage.ts";
+import { JobFailure } from "../../background/job-record.ts";
 import { SerialQueue } from "../../background/serial-queue.ts";
 import { Worker } from "../../background/worker.ts";
 import type { HistoryCopier, HistoryCopierModules } from "./history-copier.ts";
@@ -138,7 +139,8 @@ export class Copier extends Worker {
   #progress: CopyProgress | undefined;
 
   constructor(options: CopierOptions, modules: CopierModules) {
-    super(modules.clock, { run: () => this.#run().finally(() => (this.#progress = undefined)) });
+    const name = modules.missingPartitions.areInbound ? "inbound-transfer" : "resync";
+    super(modules, { name, run: () => this.#run().finally(() => (this.#progress = undefined)) });
     this.#options = options;
     this.#modules = modules;
     this.#pages = new PageCopier(options, modules, this);
@@ -195,6 +197,8 @@ export class Copier extends Worker {
       if (this.isStopped) return;
       const madeProgress = missingPartitions.checkToCopy().length < before;
       const waitsFor = [...this.#blockerReasons].map((blocker) => blocker.join(" "));
+      if (!madeProgress && waitsFor.length > 0)
+        this.noteFailure(new JobFailure(`copying is blocked: ${waitsFor.join(", ")}`));
       if (!madeProgress && waitsFor.join() !== loggedBlockers) {
         loggedBlockers = waitsFor.join();
         telemetry.log.warn({ for: waitsFor }, "copying partitions is blocked");
@@ -217,6 +221,7 @@ export class Copier extends Worker {
         await this.#copyPartition(partition);
       } catch (error) {
         if (!(error instanceof StorageError)) throw error;
+        this.noteFailure(error);
         telemetry.log.warn(
           { err: error, partition },
           "could not read the local records of a partition that is being copied",

@@ -6,7 +6,7 @@ import { fileText } from "../../io/files/file-text.ts";
 import { hasCode, KvError, messageOf } from "../../../core/errors.ts";
 import { isAtBaseline } from "../../../core/layout/finalisation.ts";
 import type { NodeView } from "../../../ports/node-view.ts";
-import type { Logger } from "../../../ports/telemetry.ts";
+import type { Telemetry } from "../../../ports/telemetry.ts";
 import { Worker } from "../../background/worker.ts";
 import type { ServedNode } from "../../../ports/served-node.ts";
 import { logRepeats } from "./known-users.ts";
@@ -42,28 +42,33 @@ export function createSeeder(
   { users, repeats }: InitialUsers,
   node: ServedNode,
   view: NodeView,
-  log: Logger,
+  telemetry: Telemetry,
 ): Worker {
+  const { log } = telemetry;
   logRepeats(repeats, log);
   let refusedAt = -Infinity;
-  const seeder: Worker = new Worker(node.clock, {
-    everyMs: POLL_MS,
-    onError: (err) => {
-      const isRefused = hasCode(err, "users-refused");
-      const level = isRefused && refusedAt === -Infinity ? "warn" : "debug";
-      log[level]({ err }, "the initial users were not stored");
-      if (isRefused) refusedAt = node.clock.now();
+  const seeder: Worker = new Worker(
+    { clock: node.clock, telemetry },
+    {
+      name: "initial-users",
+      everyMs: POLL_MS,
+      onError: (err) => {
+        const isRefused = hasCode(err, "users-refused");
+        const level = isRefused && refusedAt === -Infinity ? "warn" : "debug";
+        log[level]({ err }, "the initial users were not stored");
+        if (isRefused) refusedAt = node.clock.now();
+      },
+      run: async () => {
+        const { canCoordinate, clusterConfig } = node;
+        if (clusterConfig.access !== undefined) return seeder.stop();
+        if (!canCoordinate || !isAtBaseline(clusterConfig)) return;
+        if (node.clock.now() < refusedAt + REFUSED_POLL_MS || view.access.refusal !== undefined)
+          return;
+        await checkMemberAccess(view, false);
+        await node.change({ kind: "users", revision: 0, users });
+        log.info({}, "the cluster has stored the initial users");
+      },
     },
-    run: async () => {
-      const { canCoordinate, clusterConfig } = node;
-      if (clusterConfig.access !== undefined) return seeder.stop();
-      if (!canCoordinate || !isAtBaseline(clusterConfig)) return;
-      if (node.clock.now() < refusedAt + REFUSED_POLL_MS || view.access.refusal !== undefined)
-        return;
-      await checkMemberAccess(view, false);
-      await node.change({ kind: "users", revision: 0, users });
-      log.info({}, "the cluster has stored the initial users");
-    },
-  });
+  );
   return seeder;
 }

@@ -33,6 +33,7 @@ export class KnownUsers extends UserIndex {
     logRepeats(repeatWarnings(text), this.#log);
     const source = {
       what: WHAT,
+      job: "users-file" as const,
       path: file,
       read: () => readFile(file).then(fileText),
       isSame: (a: string, b: string) => a === b,

@@ -49,7 +49,7 @@ export class SendTimes extends Worker {
   #inheritedStallEndedAt: Instant = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock) {
-    super(clock, { run: async () => this.#tick(), everyMs: TICK_MS });
+    super({ clock }, { name: undefined, run: async () => this.#tick(), everyMs: TICK_MS });
     this.#allReadAt = clock.now();
     this.#tickedAt = this.#allReadAt;
     this.#stalls = new PauseDetector(clock);

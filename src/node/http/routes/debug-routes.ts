@@ -102,11 +102,22 @@ function hottest(counts: readonly KeyCount[]): readonly HotKey[] {
     .map(({ bucket, key, reads, writes }) => ({ bucket, ...keyJson(key), reads, writes }));
 }
 
-/** `GET /v1/debug/state`: the options without secrets, facts about the process, and recent log lines. */
-export function showDebugState(exchange: Exchange, { diagnostics, view }: RouteModules): void {
+/** `GET /v1/debug/state`: the options without secrets, facts about the process, recent log lines and the jobs. */
+export function showDebugState(
+  exchange: Exchange,
+  { diagnostics, telemetry, view }: RouteModules,
+): void {
   exchange.access.authorize({ role: "operator" });
   checkNoParameters(exchange);
-  respond(exchange, { node: view.id, ...diagnostics.state } satisfies DebugState);
+  const jobs = [...telemetry.jobs]
+    .toSorted(([a], [b]) => (a < b ? -1 : 1))
+    .map(([, { status }]) => status);
+  respond(exchange, {
+    node: view.id,
+    ...diagnostics.state,
+    nowMs: Date.now(),
+    jobs,
+  } satisfies DebugState);
 }
 
 /**

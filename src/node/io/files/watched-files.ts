@@ -2,7 +2,9 @@ import type { CredentialStatus } from "../../../core/access/credential-status.ts
 import { messageOf } from "../../../core/errors.ts";
 import type { Instant } from "../../../ports/clock.ts";
 import type { BaseModules } from "../../../ports/base-modules.ts";
+import type { JobName } from "../../../ports/jobs.ts";
 import type { LogFields } from "../../../ports/telemetry.ts";
+import { JobFailure } from "../../background/job-record.ts";
 import { Worker } from "../../background/worker.ts";
 
 /** The polling interval, and so how long a revoked token is still accepted. Certificates are renewed well ahead. */
@@ -15,6 +17,7 @@ type FileCheck = Pick<CredentialStatus, "checkedAgoMs" | "unusable">;
 interface Source<T> {
   /** What the files hold, as a plural noun for the log and the metric. */
   readonly what: string;
+  readonly job: JobName;
   /** For the status, if the errors do not name the file. */
   readonly path?: string;
   readonly read: () => Promise<T>;
@@ -79,7 +82,7 @@ export class WatchedFiles<T> extends Worker {
   #checkedAt: Instant = this.clock.now();
 
   constructor(source: Source<T>, applied: T, modules: WatchedFilesModules) {
-    super(modules.clock, { run: () => this.#poll(), everyMs: POLL_MS });
+    super(modules, { name: source.job, run: () => this.#poll(), everyMs: POLL_MS });
     this.#source = source;
     this.#applied = applied;
     this.#modules = modules;
@@ -126,6 +129,8 @@ export class WatchedFiles<T> extends Worker {
     } catch (error) {
       this.#reportUnusable(1);
       const rejection = `${path === undefined ? "" : `${path}: `}${messageOf(error)}`;
+      // `kv status` shows the same text, so a source must quote nothing from its files.
+      this.noteFailure(new JobFailure(rejection));
       if (rejection === this.#rejection) return;
       this.#rejection = rejection;
       log.error({ err: error }, `the new ${what} cannot be used; the old ones stay in use`);

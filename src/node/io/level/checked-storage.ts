@@ -95,7 +95,9 @@ export class CheckedStorage implements Storage {
     this.#witness = parts.witness;
     const { rng = systemRng() } = modules;
     this.#growthCheckMs = GROWTH_CHECK_MS + Math.floor(rng.fraction() * GROWTH_JITTER_MS);
-    this.#growthCheck = new Worker(modules.clock ?? systemClock, {
+    const jobModules = { clock: modules.clock ?? systemClock, telemetry: modules.telemetry };
+    this.#growthCheck = new Worker(jobModules, {
+      name: "database-reopen",
       run: () =>
         this.#level.reopenIfGrown(() => this.#writeQueue.run(() => this.#reopenForGrowth())),
       onError: (err) =>

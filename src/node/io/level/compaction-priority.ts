@@ -25,13 +25,17 @@ export class CompactionPriority extends Worker {
   readonly #earlierThreads: ReadonlySet<string>;
 
   private constructor(earlierThreads: readonly string[], clock: Clock, telemetry: Telemetry) {
-    super(clock, {
-      run: () => this.#lower(),
-      firstMs: POLL_MS,
-      // Only Linux lists threads, and has a priority for each.
-      isDisabled: earlierThreads.length === 0,
-      onError: (err) => telemetry.log.info({ err }, "compactions run at normal CPU priority"),
-    });
+    super(
+      { clock, telemetry },
+      {
+        name: "compaction-priority",
+        run: () => this.#lower(),
+        firstMs: POLL_MS,
+        // Only Linux lists threads, and has a priority for each.
+        isDisabled: earlierThreads.length === 0,
+        onError: (err) => telemetry.log.info({ err }, "compactions run at normal CPU priority"),
+      },
+    );
     this.#earlierThreads = new Set(earlierThreads);
   }
 

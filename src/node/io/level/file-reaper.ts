@@ -1,6 +1,6 @@
 import { open, readdir, type FileHandle } from "node:fs/promises";
 import { join } from "node:path";
-import type { Clock } from "../../../ports/clock.ts";
+import type { JobModules } from "../../background/job-record.ts";
 import { Worker } from "../../background/worker.ts";
 import { TABLE_OR_LOG } from "./level-options.ts";
 
@@ -22,8 +22,8 @@ export class FileReaper extends Worker {
   #writtenBytes = 0;
   #pollsLeft = 0;
 
-  constructor(path: string, clock: Clock) {
-    super(clock, { run: () => this.#poll() });
+  constructor(path: string, modules: JobModules) {
+    super(modules, { name: "file-reaper", run: () => this.#poll() });
     this.#path = path;
   }
 
@@ -41,12 +41,14 @@ export class FileReaper extends Worker {
     await this.#keepOpenOnly(new Set());
   }
 
-  /** Errors are ignored: a file that is not held only takes LevelDB longer to delete. */
+  /** Errors are harmless: a file that is not held only takes LevelDB longer to delete. */
   async #poll(): Promise<number> {
     const isActive = this.#pollsLeft > 0;
     this.#pollsLeft -= 1;
-    const names = isActive ? await readdir(this.#path).catch(() => []) : [];
-    const files = names.filter((name) => TABLE_OR_LOG.test(name));
+    const names = isActive
+      ? await readdir(this.#path).catch((error: unknown) => this.noteFailure(error))
+      : [];
+    const files = (names ?? []).filter((name) => TABLE_OR_LOG.test(name));
     files.sort((a, b) => Number.parseInt(b, 10) - Number.parseInt(a, 10));
     await this.#keepOpenOnly(new Set(files.slice(0, HELD_FILES_MAX)));
     return this.#pollsLeft >= 0 ? POLL_MS : Infinity;

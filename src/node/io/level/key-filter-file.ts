@@ -25,7 +25,7 @@ import { open, readFile, stat, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { latin1 } from "../../../core/encoding/bytes.ts";
 import { crc32 } from "../../../core/encoding/hash.ts";
-import type { Clock } from "../../../ports/clock.ts";
+import type { JobModules } from "../../background/job-record.ts";
 import { Worker } from "../../background/worker.ts";
 import { exists } from "../files/exists.ts";
 import { filesIn, readAt } from "./format/files.ts";
@@ -141,8 +141,7 @@ interface KeyFilterSaverOptions {
   readonly writeBufferBytes: number;
 }
 
-interface KeyFilterSaverModules {
-  readonly clock: Clock;
+interface KeyFilterSaverModules extends JobModules {
   readonly tableBytes: () => number;
   readonly hasSpace: () => boolean;
   readonly onError: (error: unknown) => void;
@@ -156,7 +155,8 @@ export class KeyFilterSaver extends Worker {
   #attemptedLog: string | undefined;
 
   constructor(options: KeyFilterSaverOptions, modules: KeyFilterSaverModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "key-filter-save",
       run: () => this.#save({ unlessNewestLogIs: this.#attemptedLog }),
       onError: modules.onError,
       // A log is about one write buffer. A filter above half of that costs too much per log, so only `close` saves it.

@@ -3,7 +3,7 @@ import { assert } from "../../../core/assert.ts";
 import { hash32, mix32 } from "../../../core/encoding/hash.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
 import { isRecordKey, partitionOfRecordKey, recordKeyPrefix } from "../../../core/record-key.ts";
-import type { Clock } from "../../../ports/clock.ts";
+import type { JobModules } from "../../background/job-record.ts";
 import { Pacer } from "../../background/pacer.ts";
 import { Worker } from "../../background/worker.ts";
 import { openIterators } from "./snapshot-gate.ts";
@@ -72,8 +72,7 @@ export class KeyBits {
   }
 }
 
-interface KeyFilterModules {
-  readonly clock: Clock;
+interface KeyFilterModules extends JobModules {
   readonly db: Database;
   /** Resolves when the writes that have begun have ended. False if one has failed since LevelDB was last opened. */
   readonly settleWrites: () => Promise<boolean>;
@@ -118,7 +117,7 @@ export class KeyFilter extends Worker {
   #scanning: Promise<void> | undefined;
 
   constructor(bits: KeyBits, modules: KeyFilterModules) {
-    super(modules.clock, { run: () => this.#rebuildIfFull() });
+    super(modules, { name: "key-filter-rebuild", run: () => this.#rebuildIfFull() });
     this.#bits = bits;
     this.#modules = modules;
     this.#deletionsLeft = bits.bytes.length / BYTES_PER_DELETION;
@@ -220,8 +219,8 @@ export class KeyFilter extends Worker {
       for (const key of page) bits.add(key);
       keys += page.length;
       return pace?.();
-    }).catch(() => false);
-    if (hasAllKeys) bits.isComplete[partition] = 1;
+    }).catch((error: unknown) => this.noteFailure(error));
+    if (hasAllKeys === true) bits.isComplete[partition] = 1;
     // The scan finds each key twice.
     return Math.ceil(keys / 2);
   }

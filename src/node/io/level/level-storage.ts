@@ -137,6 +137,7 @@ export class LevelStorage implements Storage {
     });
     this.#filter = new KeyFilter(bits, {
       clock,
+      telemetry,
       db,
       settleWrites: async () => {
         await Promise.allSettled(this.#writes);
@@ -150,15 +151,17 @@ export class LevelStorage implements Storage {
       { database: path, filter: this.#filter, writeBufferBytes: writeBufferSize },
       {
         clock,
+        telemetry,
         tableBytes: () => this.stats().tableBytes,
         hasSpace: () => this.#freeSpace.bytesToResumeWrites === 0 && !this.#hasFailedWrite,
         onError: (err) => telemetry?.log.warn({ err }, "the key filter could not be saved"),
       },
     );
     this.#freeSpace = new FreeSpace({ diskFreeBytesMin });
-    this.#reaper = new FileReaper(path, clock);
+    this.#reaper = new FileReaper(path, { clock, telemetry });
     this.#compactor = new RangeCompactor({
       clock,
+      telemetry,
       sizeOf: ({ start, end }) => db.approximateSize(start, end),
       canCompact: async () =>
         (await this.#compactionObstacle()) === undefined && !this.#isLevel0Busy,

@@ -2,8 +2,9 @@ import { isRowKey, ROW_RANGE } from "../../../core/listing/index-row.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
 import { isRecordKey, partitionOfRecordKey, recordKeyPrefix } from "../../../core/record-key.ts";
 import { VALUE_RANGE } from "../../../core/value-key.ts";
-import type { Clock, Instant } from "../../../ports/clock.ts";
+import type { Instant } from "../../../ports/clock.ts";
 import type { StorageWrite } from "../../../ports/storage.ts";
+import type { JobModules } from "../../background/job-record.ts";
 import { Worker } from "../../background/worker.ts";
 import { SerialQueue } from "../../background/serial-queue.ts";
 import type { GarbageCounts } from "./garbage-file.ts";
@@ -41,8 +42,7 @@ const INDEXES_AND_LOGS: readonly KeyRange[] = [
   { start: recordKeyPrefix(PARTITION_COUNT), end: VALUE_RANGE.after },
 ];
 
-interface RangeCompactorModules {
-  readonly clock: Clock;
+interface RangeCompactorModules extends JobModules {
   readonly sizeOf: (range: KeyRange) => Promise<number>;
   /** Whether the database can take a compaction now. */
   readonly canCompact: () => Promise<boolean>;
@@ -93,7 +93,8 @@ export class RangeCompactor extends Worker {
   #hasUncheckedCounts = false;
 
   constructor(modules: RangeCompactorModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "range-compaction",
       run: () => this.#enqueue(() => this.#check()),
       onError: modules.onError,
     });

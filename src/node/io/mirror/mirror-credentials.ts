@@ -43,6 +43,7 @@ export function watchedCredentials(
   return new WatchedFiles(
     {
       what: WHAT,
+      job: "mirror-credential-files",
       read: () => readCredentials(files),
       isSame: (a, b) => JSON.stringify(a) === JSON.stringify(b),
       apply: (renewed) => {

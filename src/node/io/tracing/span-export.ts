@@ -11,6 +11,8 @@ import { LogRateLimiter } from "../../../core/limits/log-rate-limiter.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { TracingSettings } from "./settings.ts";
 import { zipkinSpan } from "./zipkin-span.ts";
+import { JobFailure, JobRecord } from "../../background/job-record.ts";
+import { systemClock } from "../system-clock.ts";
 
 export type SpanQueue = Pick<SpanProcessor, "onEnd" | "shutdown">;
 /** An enum of the strings `gzip` and `none`, which the exporters do not export. */
@@ -19,7 +21,10 @@ type Compression = NonNullable<
 >;
 
 /** The SDK's batch processor, with a counter for the spans that it drops and a log line for failed exports. */
-export function spanExport(settings: TracingSettings, { log, metrics }: Telemetry): SpanQueue {
+export function spanExport(settings: TracingSettings, telemetry: Telemetry): SpanQueue {
+  const { log, metrics } = telemetry;
+  // The SDK schedules this job, so it has no `Worker`.
+  const job = new JobRecord({ name: "span-export" }, { clock: systemClock, telemetry });
   const exporter = exporterOf(settings);
   const failureLines = new LogRateLimiter({ perSecond: 1 / 60, burst: 1 });
   // The length of the processor's queue. It drops spans silently when that is full, so `onEnd` drops them first.
@@ -32,9 +37,12 @@ export function spanExport(settings: TracingSettings, { log, metrics }: Telemetr
     exporter: {
       export(spans, done) {
         queued -= spans.length;
+        job.began();
         exporter.export(spans, (result) => {
+          job.ended();
           done(result);
           if (result.code === ExportResultCode.SUCCESS) return;
+          job.failed(new JobFailure("spans could not be exported; the log has the reason"));
           const suppressed = failureLines.take(performance.now());
           if (suppressed === undefined) return;
           const fields = { err: result.error, spans: spans.length, suppressed };

@@ -14,7 +14,7 @@ const DISK = { share: 0.7, commitMs: 20 };
 
 interface LoadMonitorModules {
   readonly clock: Clock;
-  readonly telemetry: Pick<SystemTelemetry, "metrics" | "valuesOf">;
+  readonly telemetry: Pick<SystemTelemetry, "jobs" | "metrics" | "valuesOf">;
   readonly cpuDemand: () => number;
   readonly workerCpuDemand: () => number;
 }
@@ -28,7 +28,11 @@ export class LoadMonitor extends Worker {
   #samples: (Record<(typeof RESOURCES)[number], boolean> & { refusedPerMs: number })[] = [];
 
   constructor(modules: LoadMonitorModules) {
-    super(modules.clock, { run: async () => this.#update(modules), everyMs: 1_000 });
+    super(modules, {
+      name: "load-monitor",
+      run: async () => this.#update(modules),
+      everyMs: 1_000,
+    });
   }
 
   #update(modules: LoadMonitorModules): void {

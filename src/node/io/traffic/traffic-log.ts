@@ -1,12 +1,13 @@
 import type { Clock, Instant } from "../../../ports/clock.ts";
 import type { RequestTally, Traffic } from "../../../ports/debug.ts";
+import type { JobModules } from "../../background/job-record.ts";
 import { Worker } from "../../background/worker.ts";
 import { BOUNDS_MS, difference, type RequestCounts } from "./request-counts.ts";
 
 const INTERVAL_MS = 10_000;
 const SAMPLES_MAX = 30;
 
-interface TrafficLogModules {
+interface TrafficLogModules extends JobModules {
   /** Its `now` must include time during which the machine is suspended. */
   readonly clock: Clock;
   readonly requests: Pick<RequestCounts, "total">;
@@ -21,7 +22,7 @@ export class TrafficLog extends Worker {
   #endedAt: Instant;
 
   constructor(modules: TrafficLogModules) {
-    super(modules.clock, { run: () => this.#sample(), firstMs: 0 });
+    super(modules, { name: "traffic-log", run: () => this.#sample(), firstMs: 0 });
     this.#modules = modules;
     this.#counted = modules.requests.total;
     this.#endedAt = modules.clock.now();

@@ -70,7 +70,8 @@ export class LocalCompaction extends Worker {
   #blockers = new Set<string>();
 
   constructor(options: TombstoneGcOptions, modules: LocalCompactionModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "requested-compaction",
       run: () => this.#run(),
       onError: (err) => {
         modules.telemetry.log.warn({ err }, "the requested compaction failed");

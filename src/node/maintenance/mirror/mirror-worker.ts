@@ -108,7 +108,7 @@ export class MirrorWorker {
 
   /** @param step returns the pause before its next run */
   #loopFor(task: Task, step: (local: Mirror) => Promise<number>): Worker {
-    const { clock, clusterConfig, telemetry } = this.#modules;
+    const { clusterConfig, telemetry } = this.#modules;
     const current = (): Mirror | undefined => clusterConfig().mirrors?.get(this.#bucket);
     const run = async (): Promise<number> => {
       const local = current();
@@ -125,12 +125,14 @@ export class MirrorWorker {
         if (hasCode(error, "mirror-refused", "mirror-not-found") && current() !== local)
           return SOON_MS;
         this.#failures.set(task, error);
+        loop.noteFailure(error);
         if (!(error instanceof KvError) && !this.#isStopped)
           telemetry.log.error({ err: error }, "bug");
         return RETRY_MS;
       }
     };
-    return new Worker(clock, { run });
+    const loop = new Worker(this.#modules, { name: `mirror-${task}`, bucket: this.#bucket, run });
+    return loop;
   }
 
   /**

@@ -7,6 +7,7 @@ import type { Mirror } from "../../../core/mirror/mirror.ts";
 import type { SiteState } from "../../../core/mirror/site-messages.ts";
 import { markDiverged, reactionTo } from "../../../core/mirror/transitions.ts";
 import type { Clock, Instant } from "../../../ports/clock.ts";
+import { JobFailure } from "../../background/job-record.ts";
 import { Worker } from "../../background/worker.ts";
 import type { MirrorModules } from "./modules.ts";
 
@@ -54,7 +55,8 @@ export class SourceCheck extends Worker {
   #pollMsMax = START_POLL_MS_MAX;
 
   constructor(modules: SourceCheckModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "mirror-source-check",
       run: async () => {
         this.#observe();
         // The delay until the next run. Without mirrors, the worker sleeps until a configuration change wakes it.
@@ -153,15 +155,19 @@ export class SourceCheck extends Worker {
     const poll = (url: string): Promise<SiteState> => peerSite.request(bucket, { peerUrls: [url] });
     // Each URL gets two attempts, because the peer may have closed an idle connection while this node was frozen.
     const first = Promise.any(mirror.peerUrls.map((url) => poll(url).catch(() => poll(url))));
-    if (!(await this.#endsWithin(this.#pollMsMax, first))) return;
+    const noteSilence = (): void =>
+      this.noteFailure(new JobFailure(`could not poll the other site of bucket '${bucket}'`));
+    if (!(await this.#endsWithin(this.#pollMsMax, first))) return noteSilence();
     const state = await first.catch(() => undefined);
-    if (state === undefined) return;
+    if (state === undefined) return noteSilence();
     // Requests wait while this loop runs. If the peer was promoted, it retries without a time limit until this site is
     // marked as diverged (read-only until a reseed), because the node must never serve the bucket as its source again.
     // That mark makes `current()` return undefined, which ends the loop.
     for (let local = current(); local !== undefined; local = current()) {
       if (reactionTo(local, state.mirror) === "diverge")
-        await localSite.change(bucket, local, markDiverged(local, state.mirror)).catch(() => {});
+        await localSite
+          .change(bucket, local, markDiverged(local, state.mirror))
+          .catch((error: unknown) => this.noteFailure(error));
       else {
         // If the peer's checkpoint shows a later state of this site than its own does, this site may have been restored
         // from a backup. The mirror's worker decides that, which needs every member, so wait for it only until the time

@@ -4,6 +4,7 @@ import { bucketOfRecordKey, type RecordKey } from "../../../core/record-key.ts";
 import type { ClusterModules } from "../../../ports/base-modules.ts";
 import type { Instant } from "../../../ports/clock.ts";
 import type { Replicas } from "../../../ports/replicas.ts";
+import { JobFailure } from "../../background/job-record.ts";
 import { Worker } from "../../background/worker.ts";
 import type { CommitQueue } from "../../replica/store/commit-queue.ts";
 import type { Quarantine } from "../../replica/store/quarantine.ts";
@@ -26,6 +27,11 @@ interface DamageRepairModules extends ClusterModules {
   readonly replicas: Replicas;
   readonly running: RunningOperations;
 }
+
+const FAILURES = {
+  unproven: "too few replicas responded to restore a corrupt record",
+  refused: "a restored record could not be stored",
+};
 
 interface Task {
   readonly key: RecordKey;
@@ -62,7 +68,7 @@ export class DamageRepair extends Worker {
     { requestTimeoutMaxMs }: { requestTimeoutMaxMs: number },
     modules: DamageRepairModules,
   ) {
-    super(modules.clock, { run: async () => this.#runDue() });
+    super(modules, { name: "damage-repair", run: async () => this.#runDue() });
     this.#waitMs = requestTimeoutMaxMs;
     this.#modules = modules;
   }
@@ -106,7 +112,10 @@ export class DamageRepair extends Worker {
     this.#inFlight -= 1;
     // A peer that connected during the attempt restarts the backoff too.
     const retryMs = connectCount === this.#connectCount ? task.retryMs : RETRY_MS;
-    if (result !== "repaired") void this.#backOff({ ...task, retryMs });
+    if (result !== "repaired") {
+      this.noteFailure(new JobFailure(FAILURES[result]));
+      void this.#backOff({ ...task, retryMs });
+    }
     this.#runDue();
   }
 

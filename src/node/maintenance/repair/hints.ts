@@ -56,7 +56,8 @@ export class Hints extends Worker {
     options: Pick<AntiEntropyOptions, "antiEntropyKeysPerSecond" | "hasHints">,
     modules: HintsModules,
   ) {
-    super(modules.clock, {
+    super(modules, {
+      name: "hints",
       run: () => this.#round(),
       isDisabled: !(options.hasHints ?? options.antiEntropyKeysPerSecond !== 0),
       isHeld: modules.isRepairPaused,
@@ -116,7 +117,8 @@ export class Hints extends Worker {
       left -= batch.length;
       await this.#repairs.run(batch, {
         repair: (key) => repairOnLiveReplicas(key, this.#modules),
-        onFailure: (key) => {
+        onFailure: (key, error) => {
+          this.noteFailure(error);
           failed += 1;
           keys.add(latin1Text(key));
         },

@@ -70,7 +70,7 @@ export class IndexScrub extends Worker {
       options.antiEntropyKeysPerSecond === 0
         ? Infinity
         : Math.max(EVERY_MS_MIN, options.antiEntropyEveryMs);
-    super(modules.clock, { run: () => this.#run(), everyMs });
+    super(modules, { name: "index-scrub", run: () => this.#run(), everyMs });
     this.#modules = modules;
     this.#verifyEveryMs = everyMs;
     const perSecond = (): number => baseKeysPerSecond(options);
@@ -94,6 +94,7 @@ export class IndexScrub extends Worker {
       await (store.listingIndex.isComplete ? this.#verify() : this.#build());
     } catch (err) {
       if (!(err instanceof StorageError)) throw err;
+      this.noteFailure(err);
       telemetry.log.warn({ err }, "could not build or verify the listing index; will retry");
     }
     return store.listingIndex.isComplete ? this.#verifyEveryMs : RETRY_MS;

@@ -32,7 +32,12 @@ export class IntentRecovery extends Worker {
   readonly #repairs: Repairs;
 
   constructor(modules: IntentRecoveryModules) {
-    super(modules.clock, { run: () => this.#sweep(), firstMs: 0, everyMs: SWEEP_INTERVAL_MS });
+    super(modules, {
+      name: "intent-recovery",
+      run: () => this.#sweep(),
+      firstMs: 0,
+      everyMs: SWEEP_INTERVAL_MS,
+    });
     this.#modules = modules;
     this.#repairs = new Repairs(modules);
   }
@@ -75,9 +80,8 @@ export class IntentRecovery extends Worker {
     return this.#repairs.run(keys, {
       repair: (key) => this.#recover(key, storedBy),
       isEnded: () => this.isStopped,
-      onFailure: () => {
-        // The next sweep finds the key again.
-      },
+      // The next sweep finds the key again.
+      onFailure: (_, error) => this.noteFailure(error),
     });
   }
 
@@ -92,6 +96,7 @@ export class IntentRecovery extends Worker {
       intents.isComplete = true;
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
+      this.noteFailure(error);
     }
   }
 

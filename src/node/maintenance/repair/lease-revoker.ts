@@ -36,7 +36,7 @@ export class LeaseRevoker extends Worker {
   #checkpointedAt = -Infinity;
 
   constructor(options: { readonly clockOffsetMaxMs: number }, modules: LeaseRevokerModules) {
-    super(modules.clock, { run: () => this.#sweep(), firstMs: 0 });
+    super(modules, { name: "lease-revocation", run: () => this.#sweep(), firstMs: 0 });
     this.#clockOffsetMaxMs = options.clockOffsetMaxMs;
     this.#modules = modules;
     this.#repairs = new Repairs(modules);
@@ -61,9 +61,8 @@ export class LeaseRevoker extends Worker {
     await this.#repairs.run(leases.sweep(this.#clockOffsetMaxMs), {
       repair: (key) => this.#revoke(key),
       isEnded: () => this.isStopped,
-      onFailure: () => {
-        // The next sweep finds the key again.
-      },
+      // The next sweep finds the key again.
+      onFailure: (_, error) => this.noteFailure(error),
     });
     if (awakeNow(clock) - this.#checkpointedAt >= SHORT_LEASE_MS_MAX) await this.#checkpoint();
     return Math.min(max, Math.max(min, nextEnd - awakeNow(clock)));
@@ -79,6 +78,7 @@ export class LeaseRevoker extends Worker {
     } catch (error) {
       // The previous checkpoint stays valid.
       if (!(error instanceof StorageError)) throw error;
+      this.noteFailure(error);
     }
   }
 
@@ -116,8 +116,9 @@ export class LeaseRevoker extends Worker {
       }
       return true;
     } catch (error) {
-      if (error instanceof StorageError) return false;
-      throw error;
+      if (!(error instanceof StorageError)) throw error;
+      this.noteFailure(error);
+      return false;
     }
   }
 

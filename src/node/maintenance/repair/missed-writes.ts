@@ -2,6 +2,7 @@ import { latin1, latin1Text } from "../../../core/encoding/bytes.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import { MISSED_KEYS_MAX } from "../../../core/messages/missed-writes.ts";
 import type { RecordKey } from "../../../core/record-key.ts";
+import { JobFailure } from "../../background/job-record.ts";
 import { Worker } from "../../background/worker.ts";
 import { requestPeer, type PeerRequestModules } from "../../cluster/request-peer.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
@@ -25,7 +26,8 @@ export class MissedWritesReporter extends Worker {
   #count = 0;
 
   constructor(modules: MissedWritesModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "missed-writes",
       run: () => this.#report().then(() => (this.#count > 0 ? REPORT_EVERY_MS : Infinity)),
     });
     this.#modules = modules;
@@ -50,7 +52,10 @@ export class MissedWritesReporter extends Worker {
       const pending = [...keys];
       for (let from = 0; from < pending.length; from += MISSED_KEYS_MAX) {
         const page = pending.slice(from, from + MISSED_KEYS_MAX);
-        if (!(await this.#sendToMember(replica, page))) return;
+        if (!(await this.#sendToMember(replica, page)))
+          return this.noteFailure(
+            new JobFailure(`no member took the writes that ${replica} missed`),
+          );
         for (const key of page) keys.delete(key);
         this.#count -= page.length;
       }

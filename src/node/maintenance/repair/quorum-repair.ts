@@ -11,6 +11,7 @@ import { PARTITION_COUNT } from "../../../core/partition.ts";
 import { recordKey } from "../../../core/record-key.ts";
 import { reasonText, type ReplicaResponse } from "../../../core/response.ts";
 import type { ClientLoad } from "../../background/client-load.ts";
+import { JobFailure } from "../../background/job-record.ts";
 import { Pacer } from "../../background/pacer.ts";
 import { Worker } from "../../background/worker.ts";
 import { CHANGE_MS_MAX, type ConfigChanges } from "../../cluster/config/config-changes.ts";
@@ -76,7 +77,8 @@ export class QuorumRepair extends Worker {
   #status: readonly QuorumRepairStatus[] = [];
 
   constructor(modules: QuorumRepairModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "quorum-repair",
       run: () => this.#round(),
       firstMs: 0,
       retryMs: POLL_MS,
@@ -123,6 +125,7 @@ export class QuorumRepair extends Worker {
         await changes.enqueue(step, clock.now() + CHANGE_MS_MAX);
         continue;
       }
+      if (isBlocked) this.noteFailure(new JobFailure(`bucket '${name}' is blocked: ${result}`));
       const cursor = isBlocked ? stored.get(name) : result;
       if (cursor !== undefined) cursors.set(name, cursor);
       const partitionsLeft = PARTITION_COUNT - (cursor?.done ?? 0);

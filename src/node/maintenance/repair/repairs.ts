@@ -39,7 +39,7 @@ interface RepairJob {
    * @throws KvError as a read does
    */
   readonly repair: (key: RecordKey) => Promise<number>;
-  readonly onFailure: (key: RecordKey) => void;
+  readonly onFailure: (key: RecordKey, error: unknown) => void;
   /** Once true, no further repair starts. Those that are running finish. */
   readonly isEnded: () => boolean;
   /** Default: {@link AT_ONCE_MAX}. */
@@ -119,7 +119,7 @@ export class Repairs {
       if (!(error instanceof KvError)) log.error({ err: error }, "bug");
       result = error instanceof KvError ? error.code : "internal";
       this.#window = Math.max(1, this.#window / 2);
-      onFailure(key);
+      onFailure(key, error);
     }
     metrics.antiEntropyRepairs.with(result).add();
   }

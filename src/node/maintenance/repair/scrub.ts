@@ -139,7 +139,8 @@ export class Scrub extends Worker {
   #isComplete = true;
 
   constructor(options: AntiEntropyOptions & TombstoneGcOptions, modules: ScrubModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "scrub",
       run: () => this.#run(),
       firstMs: 0,
       everyMs: options.antiEntropyEveryMs,
@@ -448,7 +449,10 @@ export class Scrub extends Worker {
   async #repair(keys: readonly RecordKey[], counts: PageCounts): Promise<void> {
     await this.#repairs.run(keys, {
       repair: (key) => this.#repairKey(key, counts),
-      onFailure: (key) => this.#noteGap(bucketOfRecordKey(key)),
+      onFailure: (key, error) => {
+        this.noteFailure(error);
+        this.#noteGap(bucketOfRecordKey(key));
+      },
       isEnded: () => this.isStopped,
     });
   }

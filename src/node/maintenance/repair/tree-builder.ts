@@ -44,7 +44,8 @@ export class TreeBuilder extends Worker {
   readonly #pacers: { readonly rebuild: Pacer; readonly grow: Pacer };
 
   constructor(modules: TreeBuilderModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "tree-build",
       run: () => this.#run(),
       // As after an incomplete run, which pauses for `RETRY_MS` and then returns `START_AFTER_MS`.
       retryMs: RETRY_MS + START_AFTER_MS,

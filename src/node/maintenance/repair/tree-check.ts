@@ -27,7 +27,8 @@ export class TreeCheck extends Worker {
   readonly #scan: ResumableScan<{ partition: number }>;
 
   constructor(options: AntiEntropyOptions, modules: TreeCheckModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "tree-check",
       run: () => this.#checkAll(),
       everyMs: Math.max(EVERY_MS_MIN, options.antiEntropyEveryMs),
       isDisabled: options.antiEntropyKeysPerSecond === 0,

@@ -2,10 +2,11 @@ import { msOfTimestamp } from "../../../core/hlc.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { TreeRequest, TreeResponse, TreeResponseTo } from "../../../core/messages/tree.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
-import type { ReplicaResponse } from "../../../core/response.ts";
+import { reasonText, type ReplicaResponse } from "../../../core/response.ts";
 import type { ConvergenceView, PeerConvergence } from "../../../ports/convergence.ts";
 import type { WatchedTransport } from "../../cluster/membership/watched-transport.ts";
 import type { ClientLoad } from "../../background/client-load.ts";
+import { JobFailure } from "../../background/job-record.ts";
 import { Pacer } from "../../background/pacer.ts";
 import { Worker } from "../../background/worker.ts";
 import { requestPeer } from "../../cluster/request-peer.ts";
@@ -109,7 +110,8 @@ export class TreeExchange extends Worker {
     options: AntiEntropyOptions & { readonly requestTimeoutMaxMs: number },
     modules: TreeExchangeModules,
   ) {
-    super(modules.clock, {
+    super(modules, {
+      name: "tree-exchange",
       run: () => this.#run(),
       isHeld: () =>
         modules.isRepairPaused?.() === true && this.#requestedRound <= this.#completedRound,
@@ -323,6 +325,10 @@ export class TreeExchange extends Worker {
     this.#modules.telemetry.metrics.antiEntropyKeys.with("different").add(differences.length);
     this.#unpacedCost += differences.length / REPAIR_PACE;
     const failed = await this.#puller.pull(peer, differences);
+    if (failed > 0)
+      this.noteFailure(
+        new JobFailure(`could not pull ${failed} of the keys that differ on ${peer}`),
+      );
     // A difference that is not `isNewer` is pulled only because the metadata cannot tell which side is behind. `failed`
     // includes those, so this is a lower bound for the missed writes that were repaired.
     const repaired = Math.max(0, differences.filter(({ isNewer }) => isNewer).length - failed);
@@ -351,6 +357,9 @@ export class TreeExchange extends Worker {
     const until = clock.now() + OVERLOADED_MS_MAX;
     while (!this.isStopped && clock.now() < until) {
       const response = await this.#send(peer, request);
+      // A peer that is resyncing or catching up will be ready later, so its refusal is routine.
+      if (response.kind !== "ok" && !["resynchronising", "overloaded"].includes(response.reason))
+        this.noteFailure(new JobFailure(`${peer} ${reasonText(response.reason)}`));
       if (response.kind === "ok" || PARTITION_FAILURES.has(response.reason)) return response;
       if (response.reason !== "overloaded") break;
       this.#catchUpKeys = 0;

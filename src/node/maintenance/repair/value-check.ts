@@ -47,7 +47,8 @@ export class ValueCheck extends Worker {
   readonly #scan: ResumableScan<Cursor>;
 
   constructor(modules: ValueCheckModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "value-check",
       run: () => this.#run(),
       firstMs: FIRST_AFTER_MS,
       everyMs: CHECK_EVERY_MS,

@@ -122,7 +122,8 @@ export class Sweeper extends Worker {
   #currentRequest: SweepRequest | undefined;
 
   constructor(options: TombstoneGcOptions, modules: SweeperModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "tombstone-gc",
       run: () => this.#run(),
       // A sweep reads all stored records, so it runs only twice per `forgetAfterMs`, the tombstone grace period.
       everyMs: options.forgetAfterMs / 2,
@@ -160,6 +161,7 @@ export class Sweeper extends Worker {
       await this.#scan.save(undefined);
       await this.#sweep();
     } catch (error) {
+      this.noteFailure(error);
       request.failure = messageOf(error);
     }
     request.isDone = true;

@@ -160,7 +160,8 @@ export class TombstoneGc extends Worker {
   readonly siblingsLimit = new SiblingsLimit();
 
   constructor(options: TombstoneGcOptions, modules: TombstoneGcModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "gc-watermark",
       run: () => this.#tick(),
       everyMs: tickMsOf(options),
       isDisabled: options.forgetAfterMs === 0 || options.antiEntropyKeysPerSecond === 0,
@@ -376,6 +377,7 @@ export class TombstoneGc extends Worker {
       await put(watermark.raise({ local: lowest }));
       this.#announce({ local: lowest });
     } catch (error) {
+      this.noteFailure(error);
       telemetry.log.warn({ err: error }, "could not store the GC watermark");
     }
   }
@@ -408,6 +410,7 @@ export class TombstoneGc extends Worker {
       await this.#raiseWatermark();
       await this.#raiseFence();
     } catch (error) {
+      this.noteFailure(error);
       this.#modules.telemetry.log.warn({ err: error }, "could not store the GC watermark");
     }
   }

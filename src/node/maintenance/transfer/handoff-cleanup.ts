@@ -91,7 +91,8 @@ export class HandoffCleanup extends Worker {
     modules: HandoffCleanupModules,
     clearedEpoch: number,
   ) {
-    super(modules.clock, {
+    super(modules, {
+      name: "handoff-cleanup",
       run: () => this.#run(),
       retryMs: RETRY_MS,
       onError: (err) => modules.telemetry.log.warn({ err }, "handoff cleanup failed; will retry"),

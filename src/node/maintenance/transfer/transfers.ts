@@ -54,7 +54,8 @@ export class Transfers extends Worker {
   #doneSince: Instant | undefined;
 
   constructor(modules: TransfersModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "rebalance",
       run: () => this.#advance(),
       everyMs: POLL_MS,
       retryMs: RETRY_MS,

@@ -25,7 +25,7 @@ interface QuotaCounterModules {
   readonly clusterConfig: () => ClusterConfig;
   readonly isInSync: (partition: number) => boolean;
   readonly store: Pick<Store, "commits" | "storage" | "trees">;
-  readonly telemetry: Pick<Telemetry, "log">;
+  readonly telemetry: Telemetry;
 }
 
 /**
@@ -44,7 +44,7 @@ export class QuotaCounter extends Worker {
   readonly #checkpoint: ResumableScan<SavedSizes>;
 
   constructor(modules: QuotaCounterModules) {
-    super(modules.clock, { run: () => this.#count() });
+    super(modules, { name: "quota-count", run: () => this.#count() });
     this.#modules = modules;
     this.#checkpoint = new ResumableScan("quotas", this, modules.store);
   }
@@ -141,6 +141,7 @@ export class QuotaCounter extends Worker {
           );
           await this.#pacer.pace(records);
         } catch (error) {
+          this.noteFailure(error);
           telemetry.log.warn(
             { err: error, bucket: name },
             "a bucket's size could not be counted; will retry",

@@ -22,7 +22,7 @@ interface UsageCounterModules {
   readonly isInSync: (partition: number) => boolean;
   readonly quotaSizes: (bucket: BucketName) => PartitionSizes;
   readonly storage: Pick<MetadataStorage, "scanMetadata">;
-  readonly telemetry: Pick<Telemetry, "log">;
+  readonly telemetry: Telemetry;
 }
 
 interface Count extends ScannedUsage {
@@ -43,7 +43,7 @@ export class UsageCounter extends Worker {
   #nextCountAt: Instant = -Infinity;
 
   constructor({ id }: { readonly id: NodeId }, modules: UsageCounterModules) {
-    super(modules.clock, { run: () => this.#count() });
+    super(modules, { name: "usage-count", run: () => this.#count() });
     this.#id = id;
     this.#modules = modules;
   }
@@ -115,6 +115,7 @@ export class UsageCounter extends Worker {
       if (!isStopped()) this.#last = { ...scanned, ...begun };
       ({ cost } = scanned);
     } catch (error) {
+      this.noteFailure(error);
       telemetry.log.warn({ err: error }, "the stored keys could not be counted");
     }
     this.#nextCountAt = begun.begunAt + (1_000 * cost) / RECORDS_PER_SECOND;

@@ -36,7 +36,8 @@ export class ExpiryCleanup extends Worker {
   #hasFailed = false;
 
   constructor(modules: ExpiryCleanupModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "expiry-cleanup",
       run: () => this.#run(),
       firstMs: 0,
       retryMs: RETRY_MS,

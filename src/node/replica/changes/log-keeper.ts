@@ -50,7 +50,8 @@ export class LogKeeper extends Worker {
   #trimAt = 0;
 
   constructor(modules: LogKeeperModules) {
-    super(modules.clock, {
+    super(modules, {
+      name: "change-log",
       run: () => this.#run(),
       everyMs: POLL_MS,
       onError: (err) => this.#failed(err),
@@ -76,7 +77,10 @@ export class LogKeeper extends Worker {
       .then(() => commits.put({ kind: "local", writes: [write] }))
       .then(() => changeLog.onReady(newlyLogged.map(([name]) => name)))
       .then(() => this.#detectEmptyBuckets(newlyLogged))
-      .catch((error: unknown) => this.#failed(error));
+      .catch((error: unknown) => {
+        this.noteFailure(error);
+        this.#failed(error);
+      });
   }
 
   /**

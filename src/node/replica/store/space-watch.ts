@@ -38,7 +38,7 @@ export class SpaceWatch extends Worker {
   #isMeasurable = true;
 
   private constructor(opts: SpaceWatchOptions, modules: SpaceWatchModules) {
-    super(modules.clock, { run: () => this.#poll(), everyMs: opts.diskPollMs });
+    super(modules, { name: "disk-space", run: () => this.#poll(), everyMs: opts.diskPollMs });
     this.#modules = modules;
     this.#freeSpace = new FreeSpace(opts);
   }
@@ -117,6 +117,7 @@ export class SpaceWatch extends Worker {
       telemetry.metrics.diskSize.with().set(space.totalBytes);
       this.#isMeasurable = true;
     } catch (error) {
+      this.noteFailure(error);
       if (this.#isMeasurable) telemetry.log.warn({ err: error }, "free space cannot be measured");
       this.#isMeasurable = false;
     }
@@ -131,6 +132,7 @@ export class SpaceWatch extends Worker {
       this.#isFull = false;
       this.#reportState();
     } catch (error) {
+      this.noteFailure(error);
       if (storageErrorKind(error) === "no-space") {
         telemetry.log.warn({ err: error }, "the storage cannot be opened: too little disk space");
         return;

@@ -59,10 +59,11 @@ export class SeededSurroundings implements Surroundings {
 
   /** The real telemetry would start monitors of the process, which nothing stops. */
   telemetry(): NodeTelemetry {
-    const { log, metrics } = new RecordingTelemetry();
+    const { jobs, log, metrics } = new RecordingTelemetry();
     return {
       log,
       metrics,
+      jobs,
       requests: new RequestCounts(),
       scrape: () =>
         Promise.reject(new KvError("request-invalid", "a simulated node has no metrics")),

@@ -26,7 +26,7 @@ test.each([
     const time = new VirtualTime({ drain });
     const clock = time.clock();
     const pacer = transferPacer(
-      new Worker(clock, { run: async () => {} }),
+      new Worker({ clock }, { name: undefined, run: async () => {} }),
       { resyncBytesPerSecond: 1_000_000, canWait },
       { clientLoad: { checkBusy: () => clients === "busy" }, clock, clusterConfig: () => CONFIG },
     );

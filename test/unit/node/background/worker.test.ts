@@ -4,7 +4,7 @@ import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.t
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 /** Each run takes 10 ms. `starts` has the times at which runs began. */
-function startWorker(job: Omit<Job, "run">, { fails = false } = {}) {
+function startWorker(job: Omit<Job, "name" | "run">, { fails = false } = {}) {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
   const origin = clock.now();
@@ -14,7 +14,7 @@ function startWorker(job: Omit<Job, "run">, { fails = false } = {}) {
     await worker.pause(10);
     if (fails) throw new Error("failed");
   };
-  const worker: Worker = new Worker(clock, { ...job, run });
+  const worker: Worker = new Worker({ clock }, { ...job, name: undefined, run });
   worker.start();
   return { starts, time, worker };
 }

@@ -93,7 +93,7 @@ export function startApi(overrides: {
   /** Overrides `view.clusterConfig`. */
   readonly clusterConfig?: () => ClusterConfig;
 }): Promise<HttpApi> {
-  const { log, metrics } = overrides.telemetry ?? new RecordingTelemetry();
+  const { jobs, log, metrics } = overrides.telemetry ?? new RecordingTelemetry();
   const write =
     overrides.operations?.write ?? (() => Promise.reject(new Error("write is not stubbed")));
   const bucketOf = overrides.view?.bucket ?? (() => defaultBucketProperties(3));
@@ -204,7 +204,7 @@ export function startApi(overrides: {
       users: overrides.users,
       certificates: overrides.certificates,
       console: overrides.console,
-      telemetry: { ...UNUSED_TELEMETRY, log, metrics, requests, scrape },
+      telemetry: { ...UNUSED_TELEMETRY, jobs, log, metrics, requests, scrape },
       traffic: new TrafficLog({ clock: systemClock, requests }),
     },
   );

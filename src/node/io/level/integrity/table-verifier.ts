@@ -68,12 +68,14 @@ export class TableVerifier {
     this.#modules = modules;
     this.#held = held;
     const onError = (error: unknown): void => this.#warnOnce(error);
-    this.#poller = new Worker(modules.clock, {
+    this.#poller = new Worker(modules, {
+      name: "table-links",
       run: () => this.#pollQueue.run(() => this.#poll()),
       everyMs: POLL_MS,
       onError,
     });
-    this.#passes = new Worker(modules.clock, {
+    this.#passes = new Worker(modules, {
+      name: "table-check",
       run: () => this.#runPass(),
       everyMs: PASS_EVERY_MS,
       onError,
@@ -176,6 +178,7 @@ export class TableVerifier {
     try {
       for (const [number, name] of tables) await this.#held.hold(number, name);
     } catch (error) {
+      this.#poller.noteFailure(error);
       this.#warnOnce(error);
     }
   }

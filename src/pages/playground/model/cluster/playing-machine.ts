@@ -65,10 +65,10 @@ export class PlayingMachine extends Machine {
       if (this.lives === life) this.kill();
     };
     this.run(async (options, equipment) => {
-      const { log, metrics } = equipment.telemetry;
+      const { jobs, log, metrics } = equipment.telemetry;
       const node = await Node.open(options, {
         ...equipment,
-        telemetry: { log, metrics, tracer: this.clientWork },
+        telemetry: { jobs, log, metrics, tracer: this.clientWork },
         clusterConfig: this.#clusterConfig,
         onStorageError: (error) => equipment.clock.soon(() => fail(error)),
       });

@@ -54,7 +54,7 @@ describe.skipIf(!needsLinuxFile("/proc/self/fd"))("FileReaper", () => {
     const tables = Array.from({ length: HELD_FILES_MAX + 9 }, (_, at) => `${999_990 + at}.ldb`);
     // Closing any descriptor of LOCK would release LevelDB's lock.
     for (const name of ["LOCK", ...tables]) await writeFile(join(path, name), "");
-    const reaper = new FileReaper(path, time.clock());
+    const reaper = new FileReaper(path, { clock: time.clock() });
     onTestFinished(() => reaper.stop());
     reaper.written(ACTIVATION_BYTES);
     await expect.poll(() => openFiles(path), POLL).toEqual(tables.slice(9).toSorted());

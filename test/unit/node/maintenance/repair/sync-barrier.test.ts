@@ -56,7 +56,10 @@ test.each([
     const opening = barrier.open();
     assert(opening !== undefined, "all members are in sync");
     directory = after;
-    const closed = barrier.close(opening, new Worker(clock, { run: async () => {} }));
+    const closed = barrier.close(
+      opening,
+      new Worker({ clock }, { name: undefined, run: async () => {} }),
+    );
     expect(await time.settled(closed)).toBe(counts);
     expect(barrier.open()?.scope === opening.scope).toBe(resumes);
   },

@@ -25,17 +25,21 @@ async function endlessPass(conditions: Conditions): Promise<{ rate: number; isBe
   const clock = time.clock();
   const begun = clock.now();
   let read = 0;
-  const worker: Worker = new Worker(clock, {
-    run: async () => {
-      pace.beginPass();
-      while (!worker.isStopped) {
-        const records = pace.pageRecords;
-        await new Promise<void>((resolve) => void clock.after(pageMs, resolve));
-        read += records;
-        await pace.pace({ records, collected: collectedShare * records });
-      }
+  const worker: Worker = new Worker(
+    { clock },
+    {
+      name: undefined,
+      run: async () => {
+        pace.beginPass();
+        while (!worker.isStopped) {
+          const records = pace.pageRecords;
+          await new Promise<void>((resolve) => void clock.after(pageMs, resolve));
+          read += records;
+          await pace.pace({ records, collected: collectedShare * records });
+        }
+      },
     },
-  });
+  );
   const timing = {
     forgetAfterMs: conditions.isOff === true ? 0 : GRACE_MS,
     requestTimeoutMaxMs: 1,
