@@ -2672,6 +2672,9 @@ components:
       description: The updated session token, if the request had one. Send it with the next request.
       schema: { $ref: "#/components/schemas/Session" }
     KV-Deleted: { description: The key has a tombstone., schema: { const: "true" } }
+    KV-Default-TTL:
+      description: In mode `siblings`, the bucket's default TTL in seconds, if it has one.
+      schema: { type: integer }
     KV-Expires-At:
       description: When the value expires.
       schema: { $ref: "#/components/schemas/Time" }
@@ -2696,6 +2699,7 @@ components:
         traceparent: { $ref: "#/components/headers/traceparent" }
         KV-Session: { $ref: "#/components/headers/KV-Session" }
         KV-Context: { $ref: "#/components/headers/KV-Context" }
+        KV-Default-TTL: { $ref: "#/components/headers/KV-Default-TTL" }
         KV-Lease: { description: The value is a held lock., schema: { const: "true" } }
         KV-Expires-At: { $ref: "#/components/headers/KV-Expires-At" }
         Content-Encoding: { $ref: "#/components/headers/Content-Encoding" }
@@ -2721,6 +2725,7 @@ components:
     Siblings:
       description: The key has several concurrent versions
       headers:
+        KV-Default-TTL: { $ref: "#/components/headers/KV-Default-TTL" }
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
         traceparent: { $ref: "#/components/headers/traceparent" }

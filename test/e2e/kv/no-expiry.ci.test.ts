@@ -57,6 +57,17 @@ test.for(MODES)("stays permanent through an export and a restore (%s)", async (b
   expect(await expiring(bucket, keys)).toEqual(["default"]);
 });
 
+test.for([
+  ["strong", 1],
+  ["siblings", 1],
+  ["siblings", 2],
+] as const)("stays permanent through an update (%s, %d values)", async ([bucket, values]) => {
+  const key = `updated-${values}`;
+  for (let at = 0; at < values; at++) await client.put(key, `${at}`, { bucket, ttlSeconds: null });
+  await client.update(key, () => "merged", { bucket });
+  expect(await expiring(bucket, [key])).toEqual([]);
+});
+
 test("stays permanent in a transaction, and a write id cannot be reused with the default TTL", async () => {
   const bucket = "strong";
   await run("txn -b strong put txn-none v ttl none put txn-default v");

@@ -5,7 +5,7 @@ import type { RequestHead } from "../request/request-head.ts";
 const EXPOSED = [
   "Allow, Content-Encoding, Date, ETag, Idempotent-Replayed, Retry-After, Server-Timing, traceparent",
   "KV-Context, KV-Deleted, KV-Expires-At, KV-Quorum, KV-Request-Id, KV-Session, KV-Write-Id",
-  "KV-Batch-Concurrency, KV-Fencing-Token, KV-Lease, KV-Removed, KV-Waited-Ms, Quorate-Peers",
+  "KV-Batch-Concurrency, KV-Default-TTL, KV-Fencing-Token, KV-Lease, KV-Removed, KV-Waited-Ms, Quorate-Peers",
 ].join(", ");
 /** How long a browser may cache a preflight response. */
 const PREFLIGHT_SECONDS = 600;

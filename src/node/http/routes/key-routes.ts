@@ -170,8 +170,17 @@ async function getKey(exchange: Exchange, target: KeyTarget, modules: RouteModul
   const outdated = outdatedCopyRefusal(view.clusterConfig, bucket);
   if (outdated !== undefined) throw outdated;
   if (dot !== undefined) return respondWithOneSibling(exchange, result, dot, dates);
-  if (isConflict(result)) return respondWithSiblings(exchange, result);
-  respondWithVersion(exchange, result, dates);
+  const ofBucket = result.context === undefined ? NO_HEADERS : defaultTtlHeader(bucket, view);
+  if (isConflict(result)) return respondWithSiblings(exchange, result, ofBucket);
+  respondWithVersion(exchange, result, dates, ofBucket);
+}
+
+const NO_HEADERS: readonly string[] = [];
+
+/** A `siblings` bucket has no `keepTtl`, so a client that writes back a permanent value must know to send `ttl=none`. */
+function defaultTtlHeader(bucket: BucketName, view: RouteModules["view"]): readonly string[] {
+  const ttlSeconds = view.clusterConfig.buckets.get(bucket)?.ttlSeconds;
+  return ttlSeconds === undefined ? NO_HEADERS : ["KV-Default-TTL", String(ttlSeconds)];
 }
 
 /** @throws KvError if this read cannot select a sibling with the parameter `version` */
@@ -251,7 +260,11 @@ function respondWithOneSibling(
 }
 
 /** Responds with all siblings. The client merges them and writes the result with their context. */
-function respondWithSiblings(exchange: Exchange, result: ReadResult): void {
+function respondWithSiblings(
+  exchange: Exchange,
+  result: ReadResult,
+  ofBucket: readonly string[],
+): void {
   const { request } = exchange;
   const etag = siblingsEtag(result);
   const headers = ["ETag", etag, ...NO_CACHE_HEADER, ...tokenHeaders(result)];
@@ -259,7 +272,7 @@ function respondWithSiblings(exchange: Exchange, result: ReadResult): void {
   headers.push("Vary", "Accept");
   if (clientHasVersion(request, etag)) return exchange.respond(304, headers);
   const { status, type } = siblingsType(request.headers.accept);
-  headers.push("Content-Type", type);
+  headers.push("Content-Type", type, ...ofBucket);
   exchange.respond(status, headers, siblingsBody(result));
 }
 
@@ -267,6 +280,7 @@ function respondWithVersion(
   exchange: Exchange,
   result: Omit<ReadResult, "siblings">,
   dates: HttpDates,
+  ofBucket = NO_HEADERS,
 ): void {
   const { request } = exchange;
   const { version, expired, quorum } = result;
@@ -277,6 +291,7 @@ function respondWithVersion(
   const { content, timestamp, expiresAt } = version;
   if (hasVersion(request, version, result)) return exchange.respond(304, headers);
   if (expiresAt !== undefined) headers.push("KV-Expires-At", new Date(expiresAt).toISOString());
+  if (ofBucket.length > 0) headers.push(...ofBucket);
   if (leaseFlagOf(version)) headers.push("KV-Lease", "true");
   headers.push("Last-Modified", dates.modified(msOfTimestamp(timestamp)));
   headers.push("Content-Type", content.contentType ?? DEFAULT_CONTENT_TYPE);
