@@ -1,7 +1,6 @@
 import { completeReadQuorum } from "../../client/calls/bucket-calls.ts";
 import { keyBytes } from "../../client/calls/target.ts";
 import { isLeftOutOfCopies } from "../../client/prefix/spare-leases.ts";
-import { setImmediate } from "node:timers/promises";
 import type {
   Bucket,
   ChangedValue,
@@ -14,6 +13,7 @@ import { base64url } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { ordered } from "../rows/ordered.ts";
+import { readAhead } from "../rows/read-ahead.ts";
 import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
 import type { Content, Row } from "../rows/row.ts";
 import type { BackupWriter } from "./backup-writer.ts";
@@ -241,19 +241,6 @@ export class BucketCopier {
     await this.#modules.writer.add({ bucket: this.#bucket.name, key: keyBytes(key), contents });
     this.#rows += 1;
     this.#modules.onRow();
-  }
-}
-
-/** Requests the next page while the caller processes the current one. */
-async function* readAhead<Page>(pages: AsyncIterator<Page>): AsyncGenerator<Page> {
-  for (let page = await pages.next(); page.done !== true;) {
-    const next = pages.next();
-    // Prevents an unhandled rejection if the caller stops first.
-    next.catch(() => undefined);
-    // The request is sent only when the event loop runs.
-    await setImmediate();
-    yield page.value;
-    page = await next;
   }
 }
 

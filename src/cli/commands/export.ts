@@ -53,7 +53,7 @@ export function addExport(program: KvCommand, shell: Shell): void {
     .option("--overwrite", "replace FILE even if that loses rows")
     .option("--include-leases", "also export held locks and other leases");
   addReadQuorum(addBucketOptions(addReadingOptions(command)))
-    .addOption(concurrencyOption("keys read"))
+    .addOption(concurrencyOption("keys of --keys read"))
     .examples(
       "kv export carts.jsonl.gz -b carts",
       "kv export user-42.jsonl --prefix user/42/",
@@ -73,6 +73,9 @@ or any file that kv import reads.
 If a key cannot be read, the export fails and leaves FILE.part. So it does, with
 exit code 4, if FILE exists and has over twice as many rows, or a key that still
 has a value but was not listed.`;
+
+/** A listing brings its values, so a window of rows would only hold them in memory. */
+const ONE_AT_A_TIME: Concurrency = { base: 1, max: 1 };
 
 async function exportTo(
   file: string,
@@ -103,7 +106,7 @@ async function exportTo(
       includeLeases,
       r,
       timeoutMs,
-      concurrency,
+      concurrency: flags.keys === undefined ? ONE_AT_A_TIME : concurrency,
       signal,
       onRow: (row) => {
         older?.add(row);

@@ -1,6 +1,7 @@
 import { isLeftOutOfCopies } from "../../client/prefix/spare-leases.ts";
 import { contentsOf, type ReadResult } from "../../client/responses/reading.ts";
 import { exitCodeOf } from "../exit-code.ts";
+import type { KeyEntry } from "./listed-keys.ts";
 import { ordered } from "./ordered.ts";
 import { Outage } from "./outage.ts";
 import type { Entry } from "./reading/entry.ts";
@@ -40,7 +41,7 @@ type Read = { readonly entry: Entry } & (
 
 /** Reads the key of each entry and hands the rows on in the order of the entries. */
 export async function exportRows(
-  entries: AsyncIterable<Entry>,
+  entries: AsyncIterable<KeyEntry>,
   client: RowClient,
   options: ExportOptions,
 ): Promise<ExportTally> {
@@ -75,19 +76,21 @@ export async function exportRows(
 
 /** @returns the function that completes the read */
 async function prefetch(
-  entry: Entry,
+  entry: KeyEntry,
   client: RowClient,
   { buckets, includeLeases, r, timeoutMs }: ExportOptions,
 ): Promise<() => Promise<Read>> {
   try {
     const { key, bucket: own } = parseKeyRow(entry.fields());
     const bucket = buckets.of(own);
-    const get = await client.prefetch(key, { bucket, r, timeoutMs });
     const readOf = (reading: ReadResult): Read => {
       if (!isExported(reading, includeLeases)) return { entry, row: "lease" };
       const contents = contentsOf(reading).toReversed();
       return { entry, row: contents.length === 0 ? undefined : { bucket, key, contents } };
     };
+    const { listed } = entry;
+    if (listed !== undefined) return async () => readOf(listed);
+    const get = await client.prefetch(key, { bucket, r, timeoutMs });
     return () => get().then(readOf, (error: unknown) => ({ entry, error }));
   } catch (error) {
     return () => Promise.resolve({ entry, error });

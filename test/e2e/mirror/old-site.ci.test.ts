@@ -4,7 +4,7 @@ import { startSites } from "../../support/processes/sites.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { contentsOf } from "./support.ts";
 
-test("a new target and a replaced source refuse reads of strong keys, but can be backed up", async () => {
+test("a new target and a replaced source refuse reads of strong keys, but can be backed up and exported", async () => {
   await using sites = await startSites({ nodes: 1 });
   const { a, b } = sites;
   const options = { bucket: "accounts", timeoutMs: 30_000 };
@@ -39,6 +39,7 @@ test("a new target and a replaced source refuse reads of strong keys, but can be
 
   expect(await contentsOf(a, bucket)).toEqual({ ada: ["old"] });
   await a.kv("backup", "create", temporaryFolder());
+  expect(await a.kv("export", "-", "-b", bucket)).toContain('"value":"old"');
 });
 
 test("after a planned failover, the old source refuses reads of strong keys until they are allowed", async () => {
