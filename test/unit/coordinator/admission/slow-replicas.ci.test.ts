@@ -60,7 +60,8 @@ describe.each([
   });
 
   // A `strong` write would be forwarded again, and not be slow.
-  test.runIf(mode === "siblings")("names n1 if that is frozen itself", async () => {
+  if (mode === "strong") return;
+  test("names n1 if that is frozen itself", async () => {
     const { n1, c1, blamedBy, freeze } = await open();
     freeze(n1);
     expect(await blamedBy(c1)).toEqual(["n1"]);
