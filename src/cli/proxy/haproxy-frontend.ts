@@ -1,6 +1,6 @@
 import { FAILURE_REPLIES, rejection, SURGE_REFUSAL } from "./haproxy-problem.ts";
 import type { ProxySettings } from "./settings.ts";
-import { LEASE_TYPE, UNCOUNTED_TARGET } from "./surge-limit.ts";
+import { LEASE_TYPE, LOCK_METHODS, UNCOUNTED_COMMENT, UNCOUNTED_TARGET } from "./surge-limit.ts";
 import { WRITE_METHODS } from "../../core/key-operations.ts";
 
 /** The side that faces clients: ids, routes, limits and HAProxy's own errors. */
@@ -132,11 +132,13 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
 
     # ---- surges --------------------------------------------------------------------------------------
     # A request beyond the limit passes while the budget for bursts lasts. A surge uses that up, and its excess gets 429.
-    # Requests that wait on purpose do not count. Neither do those that may renew or release a lock.
+    ${UNCOUNTED_COMMENT}
     acl uncounted url -m reg '${UNCOUNTED_TARGET}'
     acl uncounted req.fhdr(Content-Type) -m reg '${LEASE_TYPE}'
+    acl uncounted method OPTIONS
     acl conditional req.fhdr(If-Match) -m found
-    http-request set-var(txn.counted) bool(true) unless uncounted || conditional { method DELETE }
+    acl conditional req.fhdr(If-None-Match) -m found
+    http-request set-var(txn.counted) bool(true) unless uncounted || conditional { method ${LOCK_METHODS.join(" ")} }
     acl counted var(txn.counted) -m bool
     acl full int(1),table_conn_cur(requests) ge "$KV_REQUESTS_MAX"
     http-request return ${SURGE_REFUSAL} if counted full { int(1),table_http_req_rate(bursts) ge "$KV_BURST_MAX" }

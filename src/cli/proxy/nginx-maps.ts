@@ -5,9 +5,11 @@ import { hasNamedGroups, hasThirdNode } from "./nginx-upstreams.ts";
 import { isName, type ProxySettings } from "./settings.ts";
 import {
   LEASE_TYPE,
+  LOCK_METHODS,
   refusalDetail,
   RETRY_AFTER_SECONDS,
   surgeLimitOf,
+  UNCOUNTED_COMMENT,
   UNCOUNTED_TARGET,
 } from "./surge-limit.ts";
 
@@ -193,13 +195,13 @@ function surgeMaps(settings: ProxySettings): string {
     limit_conn_zone $kv_counted zone=kv_requests:1m;
     limit_conn_status 418; # not 429, which a node sends too
     limit_req_zone $kv_counted zone=kv_bursts:1m rate=${surgeLimitOf(settings).burstMax}r/m;
-    # Requests that wait on purpose do not count. Neither do those that may renew or release a lock.
+    ${UNCOUNTED_COMMENT}
     map $request_uri $kv_counted {
         "~${UNCOUNTED_TARGET}" "";
         default $kv_counted_by_headers;
     }
-    map "$kv_method $http_if_match|$content_type" $kv_counted_by_headers {
-        "~^DELETE [^|]|${LEASE_TYPE}" "";
+    map "$kv_method $http_if_match$http_if_none_match|$content_type" $kv_counted_by_headers {
+        "~^OPTIONS |^(${LOCK_METHODS.join("|")}) [^|]|${LEASE_TYPE}" "";
         default all;
     }`;
 }

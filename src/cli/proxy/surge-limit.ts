@@ -21,6 +21,11 @@ export const UNCOUNTED_TARGET =
   "^/v1/(changes|mirrors)/|^[^?]*[?](.*&)?(wait|lease)(=[Tt]rue|=)?(&|$)";
 /** The same for its Content-Type. */
 export const LEASE_TYPE = "; lease=";
+/** With a precondition, these renew or release a lock. */
+export const LOCK_METHODS: readonly string[] = ["PATCH", "DELETE"];
+/** For the generated files. A browser takes a refused preflight for a network error, and so would never see a 429. */
+export const UNCOUNTED_COMMENT =
+  "# These do not count: requests that wait on purpose, those that may renew or release a lock, and CORS preflights.";
 
 export interface SurgeLimit {
   readonly requestsMax: number;

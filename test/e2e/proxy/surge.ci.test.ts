@@ -15,6 +15,9 @@ const UNCOUNTED: readonly Omit<RawRequest, "port">[] = [
   { target: `/v1/kv/b/k?lease&${PATIENT}`, method: "PUT" },
   { target: `/v1/kv/b/k?${PATIENT}`, method: "PUT", headers: { "Content-Type": "a/b; lease=10" } },
   { target: `/v1/kv/b/k?${PATIENT}`, method: "DELETE", headers: { "If-Match": '"1"' } },
+  { target: `/v1/kv/b/k?${PATIENT}`, method: "DELETE", headers: { "If-None-Match": "*" } },
+  { target: `/v1/kv/b/k?ttl=60&${PATIENT}`, method: "PATCH", headers: { "If-Match": '"1"' } },
+  { target: `/v1/kv/b/k?${PATIENT}`, method: "OPTIONS" },
   { target: "/healthz" },
 ];
 
