@@ -145,11 +145,10 @@ test("transactions send the recorded messages", async () => {
   await recorder.record("two transactions on the same keys", () =>
     Promise.all([run(set("a", "4"), set("b", "4")), run(set("a", "5"), set("b", "5"))]),
   );
-  await cluster.run(n1.put("text", "no number"));
   const c1 = await cluster.coordinator();
   await cluster.time.advance(3_000);
   await recorder.record("an abort with locked keys, on a coordinator-only node", () =>
-    outcomeOf(transact(c1, [add("a", 1, 0), set("b", "6"), set("c", "6"), add("text", 1)])),
+    outcomeOf(transact(c1, [add("a", -9, 0), set("b", "6"), set("c", "6"), add("d", 1, 0)])),
   );
   await expect(recorder.text).toMatchFileSnapshot("testdata/transactions.txt");
 });
