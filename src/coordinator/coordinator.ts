@@ -51,7 +51,6 @@ import type { ProtocolModules } from "./protocol.ts";
 import { PROTOCOLS } from "./protocols.ts";
 import { BackgroundRepairs } from "./quorum/read-repair.ts";
 import { Deadline } from "./engine/deadline.ts";
-import { promised, type Caller } from "./engine/caller.ts";
 import { bucketFor, placementOf, propertiesOf, quorumOf, targetOf, type Target } from "./target.ts";
 import { WaitingWrites } from "./waiting/waiting-writes.ts";
 import { Watcher } from "./watching/watcher.ts";
@@ -239,9 +238,7 @@ export class Coordinator implements Operations {
     const admitted = admission.begin(facts);
     try {
       // 5. Run the rounds against the replicas.
-      const result = await promised<ReadResult | WriteResult>((caller) =>
-        this.#startProtocol(operation, route, admitted.deadline, caller),
-      );
+      const result = await this.#runProtocol(operation, route, admitted.deadline);
       const recheck = admission.succeed(admitted);
       if (recheck !== undefined) await recheck;
       // Only the result of a read has this field, in every mode.
@@ -252,17 +249,16 @@ export class Coordinator implements Operations {
     }
   }
 
-  #startProtocol(
+  #runProtocol(
     { op, request }: KeyRead | KeyWrite,
     { target, quorum }: Route,
     deadline: Deadline,
-    caller: Caller<ReadResult | WriteResult>,
-  ): void {
+  ): Promise<ReadResult | WriteResult> {
     const protocol = PROTOCOLS[target.properties.mode];
     if (op === "read")
-      return protocol.read({ request, target, r: quorum, deadline }, this.#modules, caller);
+      return protocol.read({ request, target, r: quorum, deadline }, this.#modules);
     const write = { request, content: request.content, target, w: quorum, deadline };
-    protocol.write(write, this.#modules, caller);
+    return protocol.write(write, this.#modules);
   }
 
   async agreeOnWriteId(lookup: WriteIdLookup): Promise<AgreedWriteId> {

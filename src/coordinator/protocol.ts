@@ -8,7 +8,6 @@ import type { ReadRequest, ReadResult, WriteRequest, WriteResult } from "../port
 import { KvError } from "../core/errors.ts";
 import type { ReusedNames } from "./admission/reused-names.ts";
 import type { Deadline } from "./engine/deadline.ts";
-import type { Caller } from "./engine/caller.ts";
 import type { ForwardPlan } from "./forwarding/forward-plan.ts";
 import type { RestoreModules } from "./lww/restore-write.ts";
 import type { WriteModules } from "./quorum/assign-timestamp.ts";
@@ -24,13 +23,13 @@ import type { StepModules } from "./intents/steps.ts";
  * behind this interface.
  */
 export interface Protocol {
-  /** Fails with KvError `session-invalid`, `read-unavailable`, `read-timeout` or `read-unconfirmed`. */
-  read(operation: ReadOperation, modules: ProtocolModules, caller: Caller<ReadResult>): void;
+  /** @throws KvError `session-invalid`, `read-unavailable`, `read-timeout` or `read-unconfirmed` */
+  read(operation: ReadOperation, modules: ProtocolModules): Promise<ReadResult>;
   /**
-   * Fails with KvError `write-unavailable` or `no-space` if provably nothing was applied, otherwise `write-unknown`;
-   * also with protocol-specific errors.
+   * @throws KvError `write-unavailable` or `no-space` if provably nothing was applied, otherwise `write-unknown`;
+   * also protocol-specific errors
    */
-  write(operation: WriteOperation, modules: ProtocolModules, caller: Caller<WriteResult>): void;
+  write(operation: WriteOperation, modules: ProtocolModules): Promise<WriteResult>;
   /**
    * Reads the key from R replicas and repairs those that differ. For background use, not for clients.
    *

@@ -2,13 +2,7 @@ import type { Mode } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
-import type {
-  BatchItem,
-  BatchResult,
-  Operations,
-  ReadResult,
-  WriteResult,
-} from "../../ports/operations.ts";
+import type { BatchItem, BatchResult, Operations, ReadResult } from "../../ports/operations.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { checkNotAbandoned } from "../admission/abandoned-writes.ts";
@@ -16,7 +10,6 @@ import type { Admission, AdmissionModules, AdmittedKeys } from "../admission/adm
 import type { AdmissionQueue } from "../admission/admission-queue.ts";
 import { isConfigConfirmed } from "../admission/config-guard.ts";
 import { RESPONSE_BYTES_MAX, type ResponseBudget } from "../admission/response-budget.ts";
-import type { Caller } from "../engine/caller.ts";
 import type { Deadline } from "../engine/deadline.ts";
 import { measureRead, measureWrite } from "../measure.ts";
 import type { ProtocolModules } from "../protocol.ts";
@@ -39,11 +32,8 @@ export interface BatchModules extends ProtocolModules, AdmissionModules {
   readonly singleReads: AdmissionQueue;
 }
 
-/** The items of an admitted group that have not ended. */
 interface RunningGroup {
   readonly keys: AdmittedKeys;
-  left: number;
-  readonly onEnd: () => void;
   /** The indexes of the reads that have found a large value, and continue as single operations. */
   readonly dropped: Set<number>;
 }
@@ -103,12 +93,11 @@ export class Batch {
     const { mode } = target.properties;
     const keys: AdmittedKeys = { count: items.length, errors: [] };
     const dropped = new Set<number>();
-    const runItems = (deadline: Deadline): Promise<void> =>
-      new Promise((onEnd) => {
-        const group = { keys, left: items.length, onEnd, dropped };
-        deadline.batch = this;
-        for (const item of items) this.#startItem(item, deadline, group);
-      });
+    const group = { keys, dropped };
+    const runItems = (deadline: Deadline): Promise<unknown> => {
+      deadline.batch = this;
+      return Promise.all(items.map((item) => this.#runItem(item, deadline, group)));
+    };
     const begun = clock.now();
     const timeoutMs = Math.max(1, this.#deadline - begun);
     // The outcome to report if admission refuses the group.
@@ -136,28 +125,19 @@ export class Batch {
     for (const item of items) if (!dropped.has(item.at)) this.#finishGrouped(item, mode, failure);
   }
 
-  #startItem(routed: RoutedItem, deadline: Deadline, group: RunningGroup): void {
+  async #runItem(routed: RoutedItem, deadline: Deadline, group: RunningGroup): Promise<void> {
     const { at, item, quorum, target } = routed;
     const protocol = PROTOCOLS[target.properties.mode];
-    const caller: Caller<ReadResult | WriteResult> = {
-      resolve: (result) => {
-        // Only the result of a read has this field, in every mode.
-        this.results[at] =
-          "siblings" in result ? { kind: "read", result } : { kind: "write", result };
-        if (--group.left === 0) group.onEnd();
-      },
-      reject: (error) => this.#failItem(routed, error, group),
-    };
     try {
       if (item.kind === "read") {
         const read = { request: item, target, r: quorum, deadline, smallOnly: true };
-        protocol.read(read, this.#modules, caller);
+        this.results[at] = { kind: "read", result: await protocol.read(read, this.#modules) };
       } else {
         const write = { request: item, content: item.content, target, w: quorum, deadline };
-        protocol.write(write, this.#modules, caller);
+        this.results[at] = { kind: "write", result: await protocol.write(write, this.#modules) };
       }
     } catch (error) {
-      caller.reject(error);
+      this.#failItem(routed, error, group);
     }
   }
 
@@ -173,7 +153,6 @@ export class Batch {
       this.results[at] = { kind: "failed", error };
       group.keys.errors.push(error);
     }
-    if (--group.left === 0) group.onEnd();
   }
 
   /**

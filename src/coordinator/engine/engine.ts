@@ -1,6 +1,5 @@
 import { GROUPED_VALUE_BYTES_MAX, type Backlog } from "../../core/limits/batch-limits.ts";
 import type { Instant, Timer } from "../../ports/clock.ts";
-import type { Caller } from "./caller.ts";
 import { TIMER_GRAIN_MS } from "./deadline.ts";
 import { FanOut, type FanOutModules, type Scheduled, type Scheduler } from "./fan-out.ts";
 import { Hedging, type HedgingOptions } from "./hedging.ts";
@@ -20,12 +19,15 @@ export interface RoundModules extends FanOutModules {
 /**
  * Runs the rounds of all operations of a node: those of single requests, batches and transactions alike.
  *
- * An operation starts a `Round`, and names its next step. The round joins an `Outbox` with others of the same phase. A
- * `FanOut` then sends one message per replica for all of them, and calls each operation's next step when its round has
- * ended. One timer serves all deadlines and hedged requests.
+ * An operation awaits a `Round`. The round joins an `Outbox` with others of the same phase. A `FanOut` then sends one
+ * message per replica for all of them, and resumes each operation when its round has ended. One timer serves all
+ * deadlines and hedged requests.
  *
  * An idle node sends as soon as the running code has returned. A busy one waits for the end of the event loop's turn,
  * because each request arrives in an event of its own. That wait is as harmless as a delay in the network.
+ *
+ * "As soon as" means in a microtask. So operations that were resumed together share their next messages only if each
+ * takes equally many `await`s to its next round. Await a value that is rarely a promise only if it is one.
  */
 export class Engine implements Scheduler {
   readonly hedging: Hedging;
@@ -45,16 +47,15 @@ export class Engine implements Scheduler {
     this.#modules = modules;
   }
 
-  /**
-   * @param onEnd the operation's next step, called when the round has ended, and possibly before this returns
-   * @param caller gets any error that `onEnd` throws
-   */
-  start<I, T, Q extends Quorum<T>>(
-    round: Round<I, T, Q>,
-    onEnd: () => void,
-    caller: Pick<Caller<never>, "reject">,
-  ): void {
-    round.continueWith(onEnd, caller);
+  /** Resolves when the round has ended, and rejects only because of a bug. */
+  run<I, T, Q extends Quorum<T>>(round: Round<I, T, Q>): Promise<RoundEnd> {
+    const resumed = round.untilResumed();
+    this.#post(round);
+    return resumed;
+  }
+
+  /** Puts the round into an outbox, or sends it at once if it has its own messages. */
+  #post<I, T>(round: Round<I, T>): void {
     const { bytes, phase, sharedKey } = round;
     const isShareable = (phase.sendMany ?? phase.sendStreamed) !== undefined;
     if (sharedKey === undefined || !isShareable || bytes > GROUPED_VALUE_BYTES_MAX)
@@ -77,13 +78,6 @@ export class Engine implements Scheduler {
     else void Promise.resolve().then(flush);
   }
 
-  /** Runs a round from `async` code. */
-  run<I, T, Q extends Quorum<T>>(round: Round<I, T, Q>): Promise<RoundEnd> {
-    return new Promise((resolve, reject) =>
-      this.start(round, () => resolve(round.end ?? "deadline"), { reject }),
-    );
-  }
-
   /**
    * Runs the rounds of one operation with one message per replica, and resolves when all have ended.
    *
@@ -92,9 +86,7 @@ export class Engine implements Scheduler {
   async runTogether<I, T, Q extends Quorum<T>>(rounds: readonly Round<I, T, Q>[]): Promise<void> {
     const [first, ...others] = rounds;
     if (first === undefined) return;
-    const ends = rounds.map(
-      (round) => new Promise<void>((resolve, reject) => round.continueWith(resolve, { reject })),
-    );
+    const ends = rounds.map((round) => round.untilResumed());
     const outbox = new Outbox<I, T>(first);
     outbox.rounds.push(...others);
     this.#fanOut(outbox);

@@ -5,7 +5,6 @@ import type { RecordKey } from "../../core/record-key.ts";
 import { reasonText, type ReplicaResponse } from "../../core/response.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
-import type { Caller } from "./caller.ts";
 import type { Deadline, LoggedPhase } from "./deadline.ts";
 import type { Hedging } from "./hedging.ts";
 import { labelOf, type Phase, type Recipient } from "./phase.ts";
@@ -87,8 +86,8 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
   readonly requests: SentRequest[] = [];
   end: RoundEnd | undefined;
   #tookMs = 0;
-  #onEnd: (() => void) | undefined;
-  #caller: Pick<Caller<never>, "reject"> | undefined;
+  #resolve: ((end: RoundEnd) => void) | undefined;
+  #reject: ((error: unknown) => void) | undefined;
 
   constructor(options: RoundOptions<I, T, Q>) {
     this.phase = options.phase;
@@ -102,29 +101,24 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
     this.hedging = options.hedging;
   }
 
-  /** Sets the operation's next step. `caller` gets any error that it throws. */
-  continueWith(onEnd: () => void, caller: Pick<Caller<never>, "reject">): void {
-    assert(this.#caller === undefined, "a round runs once");
-    this.#onEnd = onEnd;
-    this.#caller = caller;
+  /** What the round's operation awaits. */
+  untilResumed(): Promise<RoundEnd> {
+    assert(this.#resolve === undefined, "a round runs once");
+    return new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+    });
   }
 
-  /** Runs the operation's next step. */
+  /** Lets the operation go on. */
   resume(): void {
-    const onEnd = this.#onEnd;
-    this.#onEnd = undefined;
-    try {
-      onEnd?.();
-    } catch (error) {
-      this.#caller?.reject(error);
-    }
+    assert(this.end !== undefined, "only a round that has ended resumes its operation");
+    this.#resolve?.(this.end);
   }
 
   /** Ends the operation because of a bug, unless it has gone on. */
   abort(error: unknown): void {
-    if (this.#onEnd === undefined) return;
-    this.#onEnd = undefined;
-    this.#caller?.reject(error);
+    this.#reject?.(error);
   }
 
   /** The first replica that has not been contacted. */

@@ -18,7 +18,6 @@ import {
 import { withReforwarding, withStreamedReforwarding } from "./reforward.ts";
 import { writeFailure, type Written } from "../quorum/replicate.ts";
 import type { Instant } from "../../ports/clock.ts";
-import { promised, type Caller } from "../engine/caller.ts";
 import type { Phase, Recipient } from "../engine/phase.ts";
 import { Round, type RoundEnd } from "../engine/round.ts";
 
@@ -34,7 +33,12 @@ export type ForwardResult =
   | ({ readonly kind: "written" } & Forwarded)
   | Extract<SequencerResponse, { kind: "unmet" | "step" }>;
 
-type ForwardRound = Round<Forward, SequencerResponse, SequencerQuorum>;
+/** The item of a round. */
+interface Forward {
+  readonly plan: ForwardPlan;
+  readonly request: SequencerRequest;
+  readonly modules: ForwardModules;
+}
 
 /**
  * With which others a forward may share a message:
@@ -89,96 +93,71 @@ const STREAMED_FORWARD: Phase<Forward, SequencerResponse> = {
  * writes that were acknowledged in between. A `strong` proposer would find the write id instead, so `reforward.ts`
  * can go further.
  *
- * It fails with the sequencer's error; with `write-unavailable` if all replicas rejected the write; and with
- * `write-unknown` if one may have performed it.
+ * @param sharing of the first try, for a caller that knows whether the operation can wait. Later tries travel alone.
+ * @throws KvError the sequencer's; `write-unavailable` if all replicas rejected the write; `write-unknown` if one may
+ * have performed it
  */
-export class Forward {
-  readonly plan: ForwardPlan;
-  readonly request: SequencerRequest;
-  readonly modules: ForwardModules;
-  readonly #order: readonly NodeId[];
-  readonly #caller: Caller<ForwardResult>;
-  /** The index in `#order` of the replica that is being tried. */
-  #at = 0;
-  #begunAt: Instant | undefined;
-  /** The first replica's error, if it sent more than a reason code. */
-  #refusal: KvError | undefined;
-
-  constructor(
-    plan: ForwardPlan,
-    order: readonly NodeId[],
-    modules: ForwardModules,
-    caller: Caller<ForwardResult>,
-  ) {
-    this.plan = plan;
-    this.request = sequencerRequestOf(plan);
-    this.modules = modules;
-    this.#order = order;
-    this.#caller = caller;
-  }
-
-  /** Only the first try may share a message. */
-  start(): void {
-    this.send(sharingOf(this.plan));
-  }
-
-  /** Instead of `start`, for a caller that knows whether the operation can wait. */
-  send(sharing: Sharing): void {
-    const { content, deadline, key, step } = this.plan;
-    const round: ForwardRound = new Round({
-      phase: sharing === "streamed" ? STREAMED_FORWARD : FORWARD,
-      item: this,
-      sharedKey: sharing === "alone" ? undefined : key,
-      bytes: (content?.value.length ?? 0) + listedBytesOf(step),
-      replicas: this.#order.slice(this.#at, this.#at + 1),
-      quorum: new SequencerQuorum(),
-      deadline,
-    });
-    this.modules.engine.start(round, () => this.#onResponse(round), this.#caller);
-  }
-
-  #onResponse(round: ForwardRound): void {
-    const { plan } = this;
-    const { result } = round.quorum;
-    this.#begunAt ??= round.requests[0]?.sentAt;
-    if (result === undefined) return this.#failOver(round);
-    if (result.kind === "failed") throw result.error;
-    if (result.kind === "locked") {
-      // The replica has waited a while for a transaction to release the key, or for a backup, so no backoff is needed.
-      if (!mayRetryLocked(plan, this.modules.clock.now())) throw new KeyLockedError(plan);
-      return this.send("alone");
-    }
-    if (result.kind !== "written") return this.#caller.resolve(result);
-    const { timestamp, acked, context, effects } = result;
-    const version = { timestamp, writeId: plan.identity.writeId };
-    this.#caller.resolve({ kind: "written", version, acked, context, effects });
-  }
-
-  /** The replica has refused the operation, or stayed silent. */
-  #failOver({ end, failures, quorum }: ForwardRound): void {
-    const { plan } = this;
-    // A read or repair is safe to repeat on another replica, whatever this one did.
-    const outcome = plan.action === "write" ? quorum.failedOutcome() : "not-applied";
-    if (outcome === "unknown" || end === "deadline")
-      throw unconfirmedError(plan, { outcome, end, failures });
-    this.#refusal ??= quorum.refusal;
-    this.#at += 1;
-    const now = this.modules.clock.now();
-    const isTooLate =
-      this.#refusal !== undefined && isTooLateToFailOver(plan, this.#begunAt ?? now, now);
-    if (this.#at === this.#order.length || isTooLate || plan.arrival?.isAbandoned === true)
-      throw refusedError(plan, this.#refusal);
-    this.send("alone");
-  }
-}
-
-/** Runs a {@link Forward} from `async` code. */
-export function forward(
+export async function forward(
   plan: ForwardPlan,
   order: readonly NodeId[],
   modules: ForwardModules,
+  sharing = sharingOf(plan),
 ): Promise<ForwardResult> {
-  return promised((caller) => new Forward(plan, order, modules, caller).start());
+  const { clock, engine } = modules;
+  const item = { plan, request: sequencerRequestOf(plan), modules };
+  /** The index in `order` of the replica that is being tried. */
+  let at = 0;
+  let begunAt: Instant | undefined;
+  /** The first replica's error, if it sent more than a reason code. */
+  let refusal: KvError | undefined;
+  for (let isFirst = true; ; isFirst = false) {
+    const round = roundOf(item, order.slice(at, at + 1), isFirst ? sharing : "alone");
+    const end = await engine.run(round);
+    const { quorum } = round;
+    const { result } = quorum;
+    begunAt ??= round.requests[0]?.sentAt;
+    if (result?.kind === "written") {
+      const { timestamp, acked, context, effects } = result;
+      const version = { timestamp, writeId: plan.identity.writeId };
+      return { kind: "written", version, acked, context, effects };
+    }
+    if (result?.kind === "failed") throw result.error;
+    if (result?.kind === "locked") {
+      // The replica has waited a while for a transaction to release the key, or for a backup, so no backoff is needed.
+      if (mayRetryLocked(plan, clock.now())) continue;
+      throw new KeyLockedError(plan);
+    }
+    if (result !== undefined) return result;
+
+    // The replica has refused the operation, or stayed silent. A read or repair is safe to repeat on another replica,
+    // whatever this one did.
+    const outcome = plan.action === "write" ? quorum.failedOutcome() : "not-applied";
+    if (outcome === "unknown" || end === "deadline")
+      throw unconfirmedError(plan, { outcome, end, failures: round.failures });
+    refusal ??= quorum.refusal;
+    at += 1;
+    const now = clock.now();
+    const isTooLate = refusal !== undefined && isTooLateToFailOver(plan, begunAt ?? now, now);
+    if (at === order.length || isTooLate || plan.arrival?.isAbandoned === true)
+      throw refusedError(plan, refusal);
+  }
+}
+
+function roundOf(
+  item: Forward,
+  replicas: readonly NodeId[],
+  sharing: Sharing,
+): Round<Forward, SequencerResponse, SequencerQuorum> {
+  const { content, deadline, key, step } = item.plan;
+  return new Round({
+    phase: sharing === "streamed" ? STREAMED_FORWARD : FORWARD,
+    item,
+    sharedKey: sharing === "alone" ? undefined : key,
+    bytes: (content?.value.length ?? 0) + listedBytesOf(step),
+    replicas,
+    quorum: new SequencerQuorum(),
+    deadline,
+  });
 }
 
 function sharingOf(plan: ForwardPlan): Sharing {
@@ -219,7 +198,7 @@ export class KeyLockedError extends KvError {
 
 function unconfirmedError(
   plan: ForwardPlan,
-  facts: { outcome: "not-applied" | "unknown"; end: RoundEnd | undefined; failures: string },
+  facts: { outcome: "not-applied" | "unknown"; end: RoundEnd; failures: string },
 ): KvError {
   const when = facts.end === "deadline" ? " before the deadline" : "";
   return writeFailure(plan, {

@@ -15,7 +15,6 @@ import {
   type KeyText,
 } from "../../core/version/strong/intent.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import { finishWith, promised, type Caller } from "../engine/caller.ts";
 import type { Deadline } from "../engine/deadline.ts";
 import { leaveToRecovery, resolveIntent } from "./resolve.ts";
 import type { StepModules } from "./steps.ts";
@@ -42,11 +41,7 @@ const BARRIERS_MAX = 64;
 
 interface QueueModules extends StepModules {
   /** Tries the operation once. */
-  readonly run: (
-    request: SequencerRequest,
-    deadline: Deadline,
-    caller: Caller<SequencerResponse>,
-  ) => void;
+  readonly run: (request: SequencerRequest, deadline: Deadline) => Promise<SequencerResponse>;
 }
 
 /**
@@ -71,38 +66,30 @@ export class IntentQueues {
 
   /**
    * Runs an operation, and queues it if a transaction holds its key. A `lock` that does not wait (`waitsForIntents`)
-   * fails instead. The caller is called only after this has returned.
+   * fails instead.
    */
-  serve(request: SequencerRequest, deadline: Deadline, caller: Caller<SequencerResponse>): void {
+  async serve(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
     const { key, step } = request;
     if (step?.kind === "lock") {
       const queue = this.#queueOf(key);
       // A repeated lock must not queue behind those that wait for its own intent. The id on a primary has a suffix.
       const isHolder = queue?.state.intents.some(({ id }) => id.startsWith(step.id)) === true;
-      if (!isHolder && waitsForIntents(step))
-        return finishWith(this.#wait(request, deadline), caller);
+      if (!isHolder && waitsForIntents(step)) return this.#wait(request, deadline);
       if (!isHolder && queue?.isHeldBack(this.#waiterOf(request)) === true)
-        return finishWith(Promise.resolve(this.#withHint(request, BUSY)), caller);
+        return this.#withHint(request, BUSY);
     }
-    const resolve = (response: SequencerResponse): void => {
-      this.#notePace(response, deadline.begunAt);
-      if (response.kind !== "locked") return caller.resolve(this.#served(request, response));
-      if (waitsForIntents(step)) return finishWith(this.#wait(request, deadline, response), caller);
-      // What was in its way has left in the same proposal.
-      deadline.halve();
-      finishWith(
-        this.#run(request, deadline).then((last) => this.#served(request, last)),
-        caller,
-      );
-    };
-    this.#modules.run(request, deadline, { resolve, reject: (error) => caller.reject(error) });
+    const response = await this.#modules.run(request, deadline);
+    this.#notePace(response, deadline.begunAt);
+    if (response.kind !== "locked") return this.#served(request, response);
+    if (waitsForIntents(step)) return this.#wait(request, deadline, response);
+    // What was in its way has left in the same proposal.
+    deadline.halve();
+    return this.#served(request, await this.#run(request, deadline));
   }
 
   async #run(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
     const begunAt = this.#modules.clock.now();
-    const response = await promised<SequencerResponse>((caller) =>
-      this.#modules.run(request, deadline, caller),
-    );
+    const response = await this.#modules.run(request, deadline);
     this.#notePace(response, begunAt);
     return response;
   }

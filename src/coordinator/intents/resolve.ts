@@ -5,11 +5,10 @@ import {
   keyTextOf,
   type CommitRecord,
   type Intent,
-  type KeyText,
   type PendingIntent,
 } from "../../core/version/strong/intent.ts";
-import { promised, startAll, type Caller } from "../engine/caller.ts";
-import { runStep, startStep, type StepModules, type StepScope } from "./steps.ts";
+import { awaitAll } from "../await-all.ts";
+import { runStep, type StepModules, type StepScope } from "./steps.ts";
 
 // Ends a transaction from one of its intents, when its coordinator is slow or has failed. Writers that wait for a key,
 // readers and a background job all do this. One key of a transaction is its primary, and the others are secondaries. A
@@ -58,7 +57,7 @@ export async function resolveIntent(
   if (isSecondary && record?.secondaries.includes(keyTextOf(key)) !== true)
     await runStep({ key, step: { kind: "release", id } }, scope, modules);
   if (record === undefined) return;
-  await promised((caller) => releaseCommitted(record, scope, modules, caller));
+  await releaseCommitted(record, scope, modules);
   if (await forgetCommit(primary, record, scope, modules)) resolved.with("completed").add();
 }
 
@@ -85,17 +84,18 @@ export async function releaseIfEnded(
   return "released";
 }
 
-/** Gives every secondary key its new version. It fails with a KvError if a key may still lack it. */
+/**
+ * Gives every secondary key its new version.
+ *
+ * @throws KvError if a key may still lack it
+ */
 export function releaseCommitted(
   { id, timestamp: committedAt, secondaries }: CommitRecord,
   scope: StepScope,
   modules: StepModules,
-  caller: Caller<unknown>,
-): void {
+): Promise<unknown> {
   const step = { kind: "release", id, committedAt } as const;
-  const release = (key: KeyText, onEnd: Caller<unknown>): void =>
-    startStep({ key: keyOfText(key), step }, scope, modules, onEnd);
-  startAll(secondaries, release, caller);
+  return awaitAll(secondaries.map((key) => runStep({ key: keyOfText(key), step }, scope, modules)));
 }
 
 /**

@@ -18,9 +18,8 @@ import {
 import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { type LeaseModules, checkLease } from "../admission/config-guard.ts";
-import { after, promised, type Caller } from "../engine/caller.ts";
 import { Deadline } from "../engine/deadline.ts";
-import { Forward, KeyLockedError, type ForwardResult } from "../forwarding/forward.ts";
+import { forward, KeyLockedError } from "../forwarding/forward.ts";
 import type { ForwardModules, ForwardPlan } from "../forwarding/forward-plan.ts";
 import { proposingOrder } from "../engine/replica-order.ts";
 
@@ -78,121 +77,62 @@ interface StepRequest {
  * Runs one step of a transaction (a lock, a commit or a release, for example) on one key. The step is forwarded to the
  * key's proposer, which makes it one Paxos proposal. Steps are idempotent, so one without a response is sent again.
  *
- * It fails with the KvError of the last try; with `bucket-not-found` for a `lock` or a `reject` in a removed bucket.
- *
- * @param caller must not throw, or the step would count as failed
+ * @throws KvError that of the last try; `bucket-not-found` for a `lock` or a `reject` in a removed bucket
  */
-export function startStep(
-  request: StepRequest,
-  scope: StepScope,
-  modules: StepModules,
-  caller: Caller<StepResult>,
-): void {
-  new StepRun(request, scope, modules, caller).send("first");
-}
-
-/** {@link startStep} for `async` code. */
-export function runStep(
+export async function runStep(
   request: StepRequest,
   scope: StepScope,
   modules: StepModules,
 ): Promise<StepResult> {
-  return promised((caller) => startStep(request, scope, modules, caller));
-}
-
-/** The tries of one step. It is the caller of each one's `Forward`. */
-class StepRun implements Caller<ForwardResult> {
-  readonly #request: StepRequest;
-  readonly #scope: StepScope;
-  readonly #modules: StepModules;
-  readonly #caller: Caller<StepResult>;
-  #step: Step;
-  #failures = 0;
-  /** Of the running try. */
-  #deadline: Deadline | undefined;
-  #configVersion = 0;
-
-  constructor(
-    request: StepRequest,
-    scope: StepScope,
-    modules: StepModules,
-    caller: Caller<StepResult>,
-  ) {
-    this.#request = request;
-    this.#scope = scope;
-    this.#modules = modules;
-    this.#caller = caller;
-    this.#step = request.step;
-  }
-
-  send(nth: "first" | "repeat"): void {
-    const { clock, clusterConfig, replicas } = this.#modules;
-    const { key, write = NO_WRITE } = this.#request;
-    const scope = this.#scope;
-    const step = this.#step;
-    const { firstTryMs = FIRST_TRY_MS, until } = scope;
-    const timeoutMs = Math.min(firstTryMs * 2 ** this.#failures, until - clock.now());
+  const { clock, clusterConfig, replicas } = modules;
+  const { key, write = NO_WRITE, afterWait } = request;
+  const { firstTryMs = FIRST_TRY_MS, until, triesUntil = until } = scope;
+  let { step } = request;
+  let failures = 0;
+  for (let isFirst = true; ; isFirst = false) {
+    const timeoutMs = Math.min(firstTryMs * 2 ** failures, until - clock.now());
     const span = scope.span?.child(`${step.kind} step`, { "db.namespace": bucketOfRecordKey(key) });
-    const deadline = (this.#deadline = new Deadline(clock, timeoutMs, timeoutMs, span));
+    const deadline = new Deadline(clock, timeoutMs, timeoutMs, span);
     deadline.parent = scope.parent;
     const config = clusterConfig();
-    this.#configVersion = config.version;
     try {
       const plan = planOf({ key, step, write, deadline }, scope, config);
-      if (plan === undefined) return this.#succeed({ isApplied: false });
-      const forward = new Forward(
-        plan,
-        proposingOrder(replicas, plan.preferenceList),
-        this.#modules,
-        this,
+      if (plan === undefined) {
+        endTry(deadline);
+        return { isApplied: false };
+      }
+      const order = proposingOrder(replicas, plan.preferenceList);
+      const sharing = isFirst && mayShareMessage(step) ? "shared" : "alone";
+      const ended = await forward(plan, order, modules, sharing);
+      assert(ended.kind === "step", "a proposer responds to a step with its result");
+      const leaseWait = checkLease(
+        { version: config.version, outcome: "unknown", until: deadline.endsAt },
+        modules,
       );
-      forward.send(nth === "first" && mayShareMessage(step) ? "shared" : "alone");
+      if (leaseWait !== undefined) await leaseWait;
+      endTry(deadline);
+      return ended.result;
     } catch (error) {
-      this.reject(error);
+      endTry(deadline, error instanceof KvError ? error.code : "internal");
+      if (!(error instanceof KvError) || error.retry === "no") throw error;
+      // The step has waited in the proposer's queue for another transaction's lock. That does not count as a failure,
+      // so only the time limit ends such retries.
+      const hasWaited = error instanceof KeyLockedError;
+      if (!hasWaited) failures += 1;
+      // Another try needs time for the pause, and at least as long again for itself.
+      const isLate = clock.now() + 2 * PAUSE_MS >= triesUntil;
+      const next = hasWaited && afterWait !== undefined ? afterWait() : step;
+      if (failures >= FAILURES_MAX || isLate || next === undefined) throw error;
+      step = next;
+      // A step that waits for a lock is sent again at once, or it could miss its turn in that queue.
+      if (!hasWaited) await sleep(clock, PAUSE_MS);
     }
   }
+}
 
-  resolve(ended: ForwardResult): void {
-    assert(ended.kind === "step", "a proposer responds to a step with its result");
-    const until = this.#deadline?.endsAt ?? 0;
-    const leaseWait = checkLease(
-      { version: this.#configVersion, outcome: "unknown", until },
-      this.#modules,
-    );
-    if (leaseWait === undefined) this.#succeed(ended.result);
-    else after(leaseWait, () => this.#succeed(ended.result), this);
-  }
-
-  reject(error: unknown): void {
-    const { clock } = this.#modules;
-    const { afterWait } = this.#request;
-    const { until, triesUntil = until } = this.#scope;
-    this.#endTry(error instanceof KvError ? error.code : "internal");
-    if (!(error instanceof KvError) || error.retry === "no") return this.#caller.reject(error);
-    // The step has waited in the proposer's queue for another transaction's lock. That does not count as a failure,
-    // so only the time limit ends such retries.
-    const hasWaited = error instanceof KeyLockedError;
-    if (!hasWaited) this.#failures += 1;
-    // Another try needs time for the pause, and at least as long again for itself.
-    const isLate = clock.now() + 2 * PAUSE_MS >= triesUntil;
-    const next = hasWaited && afterWait !== undefined ? afterWait() : this.#step;
-    if (this.#failures >= FAILURES_MAX || isLate || next === undefined)
-      return this.#caller.reject(error);
-    this.#step = next;
-    // A step that waits for a lock is sent again at once, or it could miss its turn in that queue.
-    if (hasWaited) this.send("repeat");
-    else after(sleep(clock, PAUSE_MS), () => this.send("repeat"), this.#caller);
-  }
-
-  #succeed(result: StepResult): void {
-    this.#endTry(undefined);
-    this.#caller.resolve(result);
-  }
-
-  #endTry(errorCode: string | undefined): void {
-    this.#deadline?.cancel();
-    this.#deadline?.span?.end(errorCode);
-  }
+function endTry(deadline: Deadline, errorCode?: string): void {
+  deadline.cancel();
+  deadline.span?.end(errorCode);
 }
 
 /**

@@ -3,10 +3,10 @@ import type { Protocol } from "../protocol.ts";
 import { read, type ReadModules } from "../quorum/quorum-read.ts";
 import type { WriteBackPlan } from "../quorum/read-repair.ts";
 import { readForClient } from "../sessions/client-read.ts";
-import { write } from "./write.ts";
+import { writeForClient } from "./client-write.ts";
 
 /** Last write wins: the version with the highest timestamp is kept. Any node can assign timestamps. */
-export const LWW: Protocol = { read: readForClient, write, repair };
+export const LWW: Protocol = { read: readForClient, write: writeForClient, repair };
 
 /** Repairs by reading with blocking read repair. */
 async function repair(plan: WriteBackPlan, modules: ReadModules): Promise<KvRecord | undefined> {

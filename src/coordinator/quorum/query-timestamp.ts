@@ -8,8 +8,6 @@ import type { Phase } from "../engine/phase.ts";
 import { Round } from "../engine/round.ts";
 import { writeFailure, type WritePlan } from "./replicate.ts";
 
-export type QueryRound = Round<TimestampQuery, TimestampQueryResponse, QueryQuorum>;
-
 const PLAIN_QUERY: Phase<TimestampQuery, TimestampQueryResponse> = {
   name: "timestamp",
   label: "learn",
@@ -30,11 +28,16 @@ export const ANNOUNCED_QUERY: typeof PLAIN_QUERY = { ...PLAIN_QUERY };
  * quorum. So the write goes above every version that was acknowledged or read, whatever the clocks say.
  *
  * @param attempt from `announcedAttempt`; not the counter `plan.attempt`
+ * @throws KvError `write-unavailable`; `write-unknown` for a retry, because an earlier attempt may have been applied
  */
-export function queryRound(plan: WritePlan, attempt: QueryingAttempt | undefined): QueryRound {
+export async function queryTimestamp(
+  plan: WritePlan,
+  attempt: QueryingAttempt | undefined,
+  { engine }: Pick<RoundModules, "engine">,
+): Promise<QueryQuorum> {
   const { key, deadline, identity, preferenceList: replicas } = plan;
   const size = querySizeOf(sizesOf(plan), replicas);
-  return new Round({
+  const round = new Round({
     phase: attempt === undefined ? PLAIN_QUERY : ANNOUNCED_QUERY,
     item: { key, idHash: identity.idHash, attempt },
     sharedKey: key,
@@ -43,33 +46,13 @@ export function queryRound(plan: WritePlan, attempt: QueryingAttempt | undefined
     quorum: new QueryQuorum(size, earliestAttemptOf(plan)),
     deadline,
   });
-}
-
-/**
- * What a timestamp query that has ended has found.
- *
- * @throws KvError `write-unavailable`; `write-unknown` for a retry, because an earlier attempt may have been applied
- */
-export function queried(plan: WritePlan, round: QueryRound): QueryQuorum {
-  if (round.end === "met") return round.quorum;
-  const { least } = querySizeOf(sizesOf(plan), plan.preferenceList);
-  const counts = { acked: round.quorum.acked, needed: least };
+  if ((await engine.run(round)) === "met") return round.quorum;
+  const counts = { acked: round.quorum.acked, needed: size.least };
   // Only R can make the query need more replicas than the write itself.
   const cause =
-    least > writesNeeded(plan)
+    size.least > writesNeeded(plan)
       ? `; the bucket has R=${plan.r}, and with R + W > N a write needs R replicas even at W=${plan.w}`
       : "";
   const detail = `${round.describeFailure(counts, "responded")}${cause}; nothing was written`;
   throw writeFailure(plan, { outcome: "not-applied", ...counts, detail });
-}
-
-/** Runs a {@link queryRound}. @throws as {@link queried} */
-export async function queryTimestamp(
-  plan: WritePlan,
-  attempt: QueryingAttempt | undefined,
-  { engine }: Pick<RoundModules, "engine">,
-): Promise<QueryQuorum> {
-  const round = queryRound(plan, attempt);
-  await engine.run(round);
-  return queried(plan, round);
 }

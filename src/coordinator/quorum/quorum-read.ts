@@ -8,7 +8,6 @@ import { GROUPED_VALUE_BYTES_MAX } from "../../core/limits/batch-limits.ts";
 import { ReadQuorum } from "../../core/quorum/read-quorum.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { finishWith, promised, type Caller } from "../engine/caller.ts";
 import type { RoundModules } from "../engine/engine.ts";
 import { Round } from "../engine/round.ts";
 import { fetchPhase, LargeRecord, readPhase, type Found } from "./read-phases.ts";
@@ -56,46 +55,27 @@ export interface Read {
  * @throws KvError `read-unavailable`, `read-timeout`, `read-unconfirmed`; neither a value nor its absence is reported
  * with fewer than R responses
  */
-export function startRead(plan: ReadPlan, modules: QuorumReadModules, caller: Caller<Read>): void {
+export async function read(plan: ReadPlan, modules: QuorumReadModules): Promise<Read> {
   const { key, deadline, preferenceList: replicas } = plan;
-  const quorum = newQuorum(plan, modules);
+  let quorum = newQuorum(plan, modules);
   const phase = readPhase(plan.smallOnly);
   const first = readsNeeded(plan);
   const round = new Round({ phase, item: key, sharedKey: key, replicas, first, quorum, deadline });
-  const onEnd = (): void => {
-    checkRead(plan, round);
-    const action = quorum.finalAction();
-    if (action.kind !== "respond") return finishWith(reconcile(plan, round, modules), caller);
-    const acked = withoutExtra(quorum.acked, plan);
-    const { clock } = quorum;
-    caller.resolve({ record: action.record, needed: plan.r, acked, holders: acked, clock });
-  };
-  modules.engine.start(round, onEnd, caller);
-}
+  await modules.engine.run(round);
+  checkRead(plan, round);
 
-/** {@link startRead} for `async` code. */
-export function read(plan: ReadPlan, modules: QuorumReadModules): Promise<Read> {
-  return promised((caller) => startRead(plan, modules, caller));
-}
-
-/** Continues a read whose replicas disagree. */
-async function reconcile(
-  plan: ReadPlan,
-  first: ReadRound,
-  modules: QuorumReadModules,
-): Promise<Read> {
-  let { quorum } = first;
   // `fetch`: some digests match no record. `write-back`: some replicas lack the result. Otherwise they all agree.
   let action = quorum.finalAction();
   if (action.kind === "fetch") {
     if (plan.smallOnly === true && quorum.recordBytesMax === undefined) throw new LargeRecord();
-    quorum = await fetchRecords(plan, first, action.from, modules);
+    quorum = await fetchRecords(plan, round, action.from, modules);
     action = quorum.finalAction();
   }
   if (action.kind === "fetch") {
     assert(plan.smallOnly === true, "a quorum of records leaves none to fetch");
     throw new LargeRecord();
   }
+
   const { clock } = quorum;
   const acked = withoutExtra(quorum.acked, plan);
   let holders = acked;

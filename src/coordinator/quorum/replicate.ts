@@ -75,7 +75,7 @@ export interface Written {
   readonly isReplay?: true | undefined;
 }
 
-/** What a {@link writeRound} sends. */
+/** What a {@link replicate} sends. */
 export interface Replicated {
   readonly record: KvRecord;
   /** The timestamp of this write. The record may contain a newer version that superseded it. */
@@ -94,7 +94,6 @@ export interface Replicated {
 
 type KeyWrite = ReplicaWrite & Pick<Replicated, "timestamp" | "watchLocalWrite">;
 export type WritePhase = Phase<KeyWrite, "applied">;
-export type WriteRound = Round<KeyWrite, "applied", WriteQuorum>;
 
 /** What all write phases have in common. They differ in the requests that they send. */
 export const WRITE = { name: "write", sendsAtOnce: true, storesVersion: true } as const;
@@ -145,16 +144,22 @@ export const SEQUENCER_WRITES = {
   async: sequencerWrites("async"),
 } as const;
 
-/** The round that sends the record to all replicas, and waits for W acknowledgements at the plan's durability. */
-export function writeRound(
+/**
+ * Sends the record to all replicas, and waits for W acknowledgements at the plan's durability.
+ *
+ * @returns the number of acknowledgements, not counting the extra replicas of a moving partition
+ * @throws KvError `write-unavailable` or `no-space` if provably nothing was applied, otherwise `write-unknown`
+ */
+export async function replicate(
   plan: WritePlan,
   { phase, purpose, record, timestamp, watchLocalWrite }: Replicated,
-): WriteRound {
+  { engine }: Pick<RoundModules, "engine">,
+): Promise<number> {
   const { deadline, durability, key, preferenceList: replicas } = plan;
   const phases = watchLocalWrite === undefined ? CLIENT_WRITES : SEQUENCER_WRITES;
   // Replicas take a tombstone in a message with several keys for part of a bulk delete, and do not cache it.
   const isLoneDelete = record.mode === "lww" && record.isDeleted && deadline.batch === undefined;
-  return new Round({
+  const round = new Round({
     phase: phase ?? phases[durability],
     item: { key, record, durability, purpose, timestamp, watchLocalWrite },
     // The request for several keys carries only client writes.
@@ -164,37 +169,18 @@ export function writeRound(
     quorum: new WriteQuorum({ replicas, needed: writesNeeded(plan) }),
     deadline,
   });
-}
-
-/**
- * The result of a write phase that has ended.
- *
- * @returns the number of acknowledgements, not counting the extra replicas of a moving partition
- * @throws KvError `write-unavailable` or `no-space` if provably nothing was applied, otherwise `write-unknown`
- */
-export function acknowledged(plan: WritePlan, round: WriteRound): number {
+  const end = await engine.run(round);
   const { acked, isOutOfSpace } = round.quorum;
-  if (round.end === "met") return withoutExtra(acked, plan);
+  if (end === "met") return withoutExtra(acked, plan);
   const needed = writesNeeded(plan);
   throw writeFailure(plan, {
     outcome: round.quorum.failedOutcome(),
     needed,
     acked,
     isOutOfSpace,
-    timestamp: round.item.timestamp,
+    timestamp,
     detail: round.describeFailure({ acked, needed }, "acknowledged the write"),
   });
-}
-
-/** Runs a {@link writeRound}. @returns and @throws as {@link acknowledged} */
-export async function replicate(
-  plan: WritePlan,
-  replicated: Replicated,
-  { engine }: Pick<RoundModules, "engine">,
-): Promise<number> {
-  const round = writeRound(plan, replicated);
-  await engine.run(round);
-  return acknowledged(plan, round);
 }
 
 /**

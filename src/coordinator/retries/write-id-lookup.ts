@@ -8,7 +8,6 @@ import { writePlanOf, type ProtocolModules, type WriteOperation } from "../proto
 import { PROTOCOLS } from "../protocols.ts";
 import { queryTimestamp } from "../quorum/query-timestamp.ts";
 import { writeFailure, type WritePlan } from "../quorum/replicate.ts";
-import { promised } from "../engine/caller.ts";
 import { announcedAttempt } from "./announce-attempt.ts";
 
 const NEVER_MET: Condition = { ifMatch: ["*"], ifNoneMatch: ["*"] };
@@ -124,9 +123,7 @@ class KeyIds {
     // A proposer looks the id up before it checks the condition.
     const request = { ...operation.request, writeId, condition: this.#probe };
     try {
-      await promised((caller) =>
-        PROTOCOLS.strong.write({ ...operation, request }, modules, caller),
-      );
+      await PROTOCOLS.strong.write({ ...operation, request }, modules);
       return true;
     } catch (error) {
       if (hasCode(error, "write-id-reused")) return true;

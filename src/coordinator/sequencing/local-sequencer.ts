@@ -17,9 +17,7 @@ import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Sequencer, Sequencers } from "../../ports/sequencer.ts";
 import type { Span } from "../../ports/tracing.ts";
 import type { GuardModules } from "../admission/config-guard.ts";
-import type { Cohort } from "../admission/running-operations.ts";
 import { OperationLog, type OperationLogOptions } from "../admission/operation-log.ts";
-import { after, finishWith, promised, type Caller } from "../engine/caller.ts";
 import { Deadline } from "../engine/deadline.ts";
 import {
   SiblingsSequencer,
@@ -54,6 +52,7 @@ const LAST_RESPONSES_MS = 50;
 /** An operation proceeds only if its remaining time is at least this fraction of its wait for the lock. */
 const LEFT_SHARE_MIN = 0.25;
 const KEY_BUSY = "is still busy with earlier writes of the key";
+const LOCKED: SequencerResponse = { kind: "locked" };
 
 interface LocalSequencerModules
   extends
@@ -67,14 +66,6 @@ interface LocalSequencerModules
   readonly hasSpaceFor: (write: WriteClass) => boolean;
   /** The sequencers of all members, given this node's own. */
   readonly sequencersWith: (local: Sequencer) => Sequencers;
-}
-
-interface Served {
-  readonly request: SequencerRequest;
-  readonly deadline: Deadline;
-  readonly onResponse: OnResponse<SequencerResponse>;
-  /** undefined once the request has ended. */
-  cohort: Cohort | undefined;
 }
 
 /**
@@ -131,7 +122,7 @@ export class LocalSequencer implements Sequencer {
     this.#intents = new IntentQueues({
       ...modules,
       sequencers: modules.sequencersWith(this),
-      run: (request, deadline, caller) => this.#run(request, deadline, caller),
+      run: (request, deadline) => this.#run(request, deadline),
     });
   }
 
@@ -186,44 +177,43 @@ export class LocalSequencer implements Sequencer {
     const own = new Deadline(clock, deadline - now, deadline - now, span);
     own.batch = batch;
     if (request.origin instanceof Deadline) own.parent = request.origin;
-    this.#serve(request, own, onResponse);
+    void this.#serve(request, own, onResponse);
   }
 
-  /** Runs an admitted request. It responds only after this call has returned. */
-  #serve(
+  /** Runs an admitted request. It responds only after this call has returned, and never rejects. */
+  async #serve(
     request: SequencerRequest,
     deadline: Deadline,
     onResponse: OnResponse<SequencerResponse>,
-  ): void {
-    this.#inflight.add(bucketOfRecordKey(request.key), 1);
-    const served = { request, deadline, onResponse, cohort: this.#modules.running.begin() };
-    deadline.halve();
-    const reject = (error: unknown): void =>
-      this.#end(served, { kind: "failed", error: this.#asKvError(error, deadline) });
-    try {
-      const paused = this.pause.hold(request, deadline);
-      if (paused !== undefined) {
-        // `hold` waits only briefly, so the pause may go on. `locked` makes the coordinator forward the write again.
-        after(paused, () => this.#end(served, { kind: "locked" }), { reject });
-      } else {
-        const caller = { resolve: (value: SequencerResponse) => this.#end(served, value), reject };
-        this.#intents.serve(request, deadline, caller);
-      }
-    } catch (error) {
-      void Promise.resolve().then(() => reject(error));
-    }
-  }
-
-  #end(served: Served, value: SequencerResponse): void {
-    const { request, deadline, onResponse, cohort } = served;
-    // A bug in `onResponse` comes back here as a failure.
-    if (cohort === undefined) return;
-    served.cohort = undefined;
-    const { clock, clusterConfig, running } = this.#modules;
+  ): Promise<void> {
+    const { running } = this.#modules;
     const bucket = bucketOfRecordKey(request.key);
+    this.#inflight.add(bucket, 1);
+    const cohort = running.begin();
+    deadline.halve();
+    let value: SequencerResponse;
+    try {
+      // `hold` waits only briefly, so the pause may go on. `locked` makes the coordinator forward the write again.
+      const paused = this.pause.hold(request, deadline);
+      value = await (paused?.then(() => LOCKED) ?? this.#intents.serve(request, deadline));
+    } catch (error) {
+      value = { kind: "failed", error: this.#asKvError(error, deadline) };
+    }
     deadline.cancel();
     running.end(cohort);
     this.#inflight.add(bucket, -1);
+    try {
+      this.#logEnd(request, deadline, value);
+      onResponse({ kind: "ok", value });
+    } catch (error) {
+      this.#logBug(error, deadline);
+    }
+    if (this.#inflight.total === 0) this.#onIdle();
+  }
+
+  #logEnd(request: SequencerRequest, deadline: Deadline, value: SequencerResponse): void {
+    const { clock, clusterConfig } = this.#modules;
+    const bucket = bucketOfRecordKey(request.key);
     this.#log.ended({
       // The name of a sequenced operation in logs.
       op: "mint",
@@ -234,14 +224,16 @@ export class LocalSequencer implements Sequencer {
       deadline,
       error: value.kind === "failed" ? value.error : undefined,
     });
-    onResponse({ kind: "ok", value });
-    if (this.#inflight.total === 0) this.#onIdle();
   }
 
-  #asKvError(error: unknown, { span }: Deadline): KvError {
+  #logBug(error: unknown, { span }: Deadline): void {
+    this.#modules.telemetry.log.error({ err: error, ...traceFields(span) }, "bug");
+  }
+
+  #asKvError(error: unknown, deadline: Deadline): KvError {
     if (error instanceof KvError) return error;
-    const { replicas, telemetry } = this.#modules;
-    telemetry.log.error({ err: error, ...traceFields(span) }, "bug");
+    const { replicas } = this.#modules;
+    this.#logBug(error, deadline);
     return new KvError(
       "internal",
       `the operation failed unexpectedly on node '${replicas.self}', which orders the writes of this key; search that node's log for the message 'bug'`,
@@ -288,20 +280,17 @@ export class LocalSequencer implements Sequencer {
     if (this.#isStopping) throw notSequenced(plan, "is stopping");
     const unlock = await this.#lock(plan);
     const batch = mirroredRegister(register, inboundFence);
-    const [response] = await promised<readonly SequencerResponse[]>((caller) =>
-      this.#proposer.propose(plan, batch, caller),
-    ).finally(unlock);
+    const [response] = await this.#proposer.propose(plan, batch).finally(unlock);
     if (response?.kind === "failed") throw response.error;
   }
 
-  #run(request: SequencerRequest, deadline: Deadline, caller: Caller<SequencerResponse>): void {
+  #run(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
     this.#modules.checkClock();
     const configWait = this.#modules.caughtUp("not-applied", deadline.at);
-    if (configWait === undefined) this.#start(request, deadline, caller);
-    else after(configWait, () => this.#start(request, deadline, caller), caller);
+    return configWait?.then(() => this.#start(request, deadline)) ?? this.#start(request, deadline);
   }
 
-  #start(request: SequencerRequest, deadline: Deadline, caller: Caller<SequencerResponse>): void {
+  #start(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
     const modules = this.#modules;
     // Starts early any disk write that assigning a timestamp may have to wait for.
     modules.timestamps.prepare();
@@ -318,22 +307,19 @@ export class LocalSequencer implements Sequencer {
     }
     const replicas = config.layout.replicaSet(partitionOfRecordKey(request.key), properties);
     const plan = planOf(request, { properties, replicas }, config, deadline);
-    // After a wait, start again, because the configuration may have changed.
     const leaseWait = dependsOnConfig(plan.w, replicas)
       ? modules.awaitLease("not-applied", deadline.at)
       : undefined;
-    if (leaseWait !== undefined)
-      return after(leaseWait, () => this.#run(request, deadline, caller), caller);
+    // After a wait, start again, because the configuration may have changed.
+    if (leaseWait !== undefined) return leaseWait.then(() => this.#run(request, deadline));
     this.#checkMaySequence(plan);
-    if (properties.mode === "strong") return this.#strong.sequence(plan, caller);
+    if (properties.mode === "strong") return this.#strong.sequence(plan);
     // Steps belong to transactions, which only `strong` buckets have.
     if (plan.step !== undefined) throw notSequenced(plan, "has the bucket in another mode");
     const acquired = this.#lock(plan);
-    const written =
-      acquired instanceof Promise
-        ? acquired.then((unlock) => this.#siblings.sequence(plan, unlock))
-        : this.#siblings.sequence(plan, acquired);
-    finishWith(written, caller);
+    return acquired instanceof Promise
+      ? acquired.then((unlock) => this.#siblings.sequence(plan, unlock))
+      : this.#siblings.sequence(plan, acquired);
   }
 
   /** @throws KvError if this node must not run the operation */

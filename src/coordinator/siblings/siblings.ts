@@ -17,7 +17,7 @@ import type { WriteBackPlan } from "../quorum/read-repair.ts";
 
 /** Concurrent writes are kept as siblings until a client merges them. A replica of the key creates each version. */
 export const SIBLINGS: Protocol = {
-  read: (operation, modules, caller) => readForClient(operation, modules, caller, contextOf),
+  read: (operation, modules) => readForClient(operation, modules, contextOf),
   write,
   repair,
 };

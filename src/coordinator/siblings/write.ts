@@ -2,9 +2,8 @@ import { assert } from "../../core/assert.ts";
 import type { CausalContext } from "../../core/causal/vector-clock.ts";
 import { KvError } from "../../core/errors.ts";
 import type { WriteResult } from "../../ports/operations.ts";
-import { Converting, type Caller } from "../engine/caller.ts";
 import { proposingOrder, queryOrder } from "../engine/replica-order.ts";
-import { Forward, type ForwardResult } from "../forwarding/forward.ts";
+import { forward } from "../forwarding/forward.ts";
 import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
@@ -12,15 +11,15 @@ import { KeySession } from "../sessions/key-session.ts";
  * Coordinates a write of a `siblings` key: forwards it with the client's causal context to a sequencer, which creates
  * the version. Versions that the client has not seen remain as siblings.
  *
- * Fails with KvError `context-invalid` or `context-required`, and as {@link Forward} does.
+ * @throws KvError `context-invalid`, `context-required`, and as {@link forward}
  */
-export function write(
+export async function write(
   operation: WriteOperation,
   modules: ProtocolModules,
-  caller: Caller<WriteResult>,
-): void {
-  const { replicas } = modules;
-  const session = KeySession.of(operation.request, operation.target, modules);
+): Promise<WriteResult> {
+  const { request, target, w } = operation;
+  const { replicas, tokens } = modules;
+  const session = KeySession.of(request, target, modules);
   const context = contextOf(operation, modules);
   const plan = writePlanOf(operation, modules, { action: "write", condition: undefined, context });
   // In a bucket at its quota, a sequencer checks that the write does not enlarge its own record. Two sequencers could
@@ -29,26 +28,15 @@ export function write(
     plan.mustNotGrow === true
       ? proposingOrder(replicas, plan.preferenceList)
       : queryOrder(replicas, plan.preferenceList, "forward");
-  const onWritten = new Converting(caller, (forwarded: ForwardResult) =>
-    resultOf(operation, forwarded, modules, session),
-  );
-  new Forward(plan, order, modules, onWritten).start();
-}
-
-function resultOf(
-  { target: { key, epoch }, w }: WriteOperation,
-  forwarded: ForwardResult,
-  { tokens }: ProtocolModules,
-  session?: KeySession,
-): WriteResult {
+  const forwarded = await forward(plan, order, modules);
   assert(forwarded.kind === "written", "no condition was set");
   const { version, acked, context: seen } = forwarded;
   return {
     version,
     isReplay: forwarded.effects?.isReplay,
-    context: tokens.tokenOf(key, seen),
+    context: tokens.tokenOf(target.key, seen),
     session: session?.tokenAfterSiblingsWrite(acked),
-    quorum: { needed: w, acked, epoch },
+    quorum: { needed: w, acked, epoch: target.epoch },
   };
 }
 

@@ -3,7 +3,6 @@ import { TurnoverMap } from "../../core/limits/turnover-map.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import { reserveWriteOf } from "../../core/usage/reserve-writes.ts";
 import { RECENT_MAX } from "../../core/version/recent-writes.ts";
-import type { Caller } from "../engine/caller.ts";
 import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
 import { IncrementBatch, type IncrementPlan } from "./increment-batch.ts";
 import type { BatchModules, OperationBatch } from "./operation-batch.ts";
@@ -37,9 +36,11 @@ interface CombinerModules extends BatchModules {
   readonly lock: (plan: SequencerPlan) => (() => void) | Promise<() => void>;
 }
 
+/** An operation in a group, and how its promise is settled. */
 interface Member {
   readonly plan: SequencerPlan;
-  readonly caller: Caller<SequencerResponse>;
+  readonly resolve: (response: SequencerResponse) => void;
+  readonly reject: (error: unknown) => void;
 }
 
 interface Group {
@@ -48,7 +49,6 @@ interface Group {
   members: Member[];
   /** How many of them may add a write id. */
   writes: number;
-  unlock: (() => void) | undefined;
 }
 
 /**
@@ -75,21 +75,25 @@ export class Combiner {
   /** Apart from the other steps, because a full disk refuses tickets and staged writes, but must accept releases. */
   readonly #openClaims = new TurnoverMap<string, Group>();
   /** The groups that have their lock. They stay open until the running code returns, for the rest of a batch. */
-  #ready: Group[] = [];
+  #ready: { readonly group: Group; readonly unlock: () => void }[] = [];
 
   constructor(modules: CombinerModules) {
     this.#modules = modules;
   }
 
-  /** Runs the operation, alone or in a group. The caller is called only after this has returned. */
-  sequence(plan: SequencerPlan, caller: Caller<SequencerResponse>): void {
+  /** Runs the operation, alone or in a group. */
+  sequence(plan: SequencerPlan): Promise<SequencerResponse> {
+    return new Promise((resolve, reject) => this.#enter({ plan, resolve, reject }));
+  }
+
+  #enter(member: Member): void {
+    const { plan } = member;
     const open = isCombinable(plan) ? this.#openGroupsFor(plan) : undefined;
     const group = open?.get(plan.keyId);
-    if (group === undefined || !this.#canJoin(group, plan))
-      return this.#lead({ plan, caller }, open);
+    if (group === undefined || !this.#canJoin(group, plan)) return this.#lead(member, open);
     if (isWrite(plan)) group.writes += 1;
     plan.deadline.restoreFullTimeout();
-    group.members.push({ plan, caller });
+    group.members.push(member);
   }
 
   #canJoin({ leader, members, writes }: Group, plan: SequencerPlan): boolean {
@@ -117,58 +121,54 @@ export class Combiner {
   #lead(member: Member, open?: TurnoverMap<string, Group>): void {
     const { plan: leader } = member;
     const writes = isWrite(leader) ? 1 : 0;
-    const group: Group = { leader, members: [member], writes, unlock: undefined };
+    const group: Group = { leader, members: [member], writes };
     open?.set(leader.keyId, group);
     const lock = this.#modules.lock(leader);
     if (lock instanceof Promise) {
-      const onLocked = (unlock: () => void): void => {
-        group.unlock = unlock;
-        this.#propose(group);
-      };
-      return void lock.then(onLocked, (error: unknown) => this.#disband(group, error));
-    }
-    group.unlock = lock;
-    if (this.#ready.push(group) === 1) void Promise.resolve().then(() => this.#proposeReady());
+      void lock.then(
+        (unlock) => this.#propose(group, unlock),
+        (error: unknown) => this.#disband(group, error),
+      );
+    } else if (this.#ready.push({ group, unlock: lock }) === 1)
+      void Promise.resolve().then(() => this.#proposeReady());
   }
 
   #proposeReady(): void {
     const ready = this.#ready;
     this.#ready = [];
-    for (const group of ready) this.#propose(group);
+    for (const { group, unlock } of ready) void this.#propose(group, unlock);
   }
 
   /** The leader did not get the lock. The others may have more time left than it had. */
   #disband(group: Group, error: unknown): void {
     this.#close(group);
     const [leader, ...joined] = group.members;
-    for (const { plan, caller } of joined) {
-      plan.deadline.halve();
-      this.sequence(plan, caller);
+    for (const member of joined) {
+      member.plan.deadline.halve();
+      this.#enter(member);
     }
-    leader?.caller.reject(error);
+    leader?.reject(error);
   }
 
-  #propose(group: Group): void {
+  /** Never rejects: a bug fails the group's members. */
+  async #propose(group: Group, unlock: () => void): Promise<void> {
     this.#close(group);
     const plans = group.members.map(({ plan }) => plan);
     // The proposal runs on the latest deadline, so that one client's short timeout does not fail the others. A joiner's
     // was extended, so it must be halved again.
     const plan = plans.reduce((a, b) => (b.deadline.endsAt > a.deadline.endsAt ? b : a));
     if (plan !== group.leader) plan.deadline.halve();
-    const caller: Caller<readonly SequencerResponse[]> = {
-      resolve: (responses) => this.#respond(group, responses),
-      reject(error) {
-        release(group);
-        for (const member of group.members) member.caller.reject(error);
-      },
-    };
-    let batch: OperationBatch;
     try {
-      batch = this.#batchOf(plans);
+      let responses: readonly SequencerResponse[];
+      try {
+        responses = await this.#modules.proposer.propose(plan, this.#batchOf(plans));
+      } finally {
+        unlock();
+      }
+      this.#respond(group, responses);
     } catch (error) {
-      return caller.reject(error);
+      for (const member of group.members) member.reject(error);
     }
-    this.#modules.proposer.propose(plan, batch, caller);
   }
 
   #batchOf(plans: readonly SequencerPlan[]): OperationBatch {
@@ -187,14 +187,12 @@ export class Combiner {
    * A failed read is retried alone. It may have failed only because of the writes in its group, which a nearly full
    * disk refuses.
    */
-  #respond(group: Group, responses: readonly SequencerResponse[]): void {
-    const { members, writes } = group;
-    release(group);
+  #respond({ members, writes }: Group, responses: readonly SequencerResponse[]): void {
     members.forEach((member, at) => {
       const { action, deadline, step } = member.plan;
       const response = responseAt(responses, at);
       const isFailedRead = response.kind === "failed" && action === "read" && step === undefined;
-      if (!isFailedRead || writes === 0 || deadline.passed) return member.caller.resolve(response);
+      if (!isFailedRead || writes === 0 || deadline.passed) return member.resolve(response);
       deadline.halve();
       this.#lead(member);
     });
@@ -212,22 +210,15 @@ export class Combiner {
     if (open.get(group.leader.keyId) === group) open.delete(group.leader.keyId);
     if (group.members.length === 1) return;
     const now = this.#modules.clock.now();
-    group.members = group.members.filter(({ plan, caller }) => {
+    group.members = group.members.filter(({ plan, resolve }) => {
       // `passed` may wait for a timer that is late, so the clock is checked too.
       if (plan === group.leader || (!plan.deadline.passed && now < plan.deadline.endsAt))
         return true;
       const error = notSequenced(plan, "is still busy with earlier writes of the key");
-      caller.resolve({ kind: "failed", error });
+      resolve({ kind: "failed", error });
       return false;
     });
   }
-}
-
-/** Releases the key's lock at most once, even if a bug ends the proposal twice: it may have a new holder by then. */
-function release(group: Group): void {
-  const { unlock } = group;
-  group.unlock = undefined;
-  unlock?.();
 }
 
 /**

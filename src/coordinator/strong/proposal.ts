@@ -24,7 +24,6 @@ import {
   type WriteModules,
 } from "../quorum/assign-timestamp.ts";
 import { writeFailure } from "../quorum/replicate.ts";
-import { after, type Caller } from "../engine/caller.ts";
 import type { Phase } from "../engine/phase.ts";
 import { Round } from "../engine/round.ts";
 import { expiryOf, nextTimestamp, withoutCollectable, type Prepared } from "./prepared.ts";
@@ -66,6 +65,7 @@ export interface Decided {
 
 export type LastProposal = Pick<Decided, "proposerSince" | "record">;
 type AcceptVote = Extract<VoteRequest, { kind: "accept" }>;
+type VoteRound = Round<VoteRequest, Vote, VoteQuorum>;
 
 interface PrepareRequest {
   readonly ballot: Ballot;
@@ -82,13 +82,6 @@ interface Current {
   readonly live: Version | undefined;
 }
 
-/** Gets the end of each phase. It is rejected with a KvError if no majority responds. */
-export interface ProposalOwner extends Pick<Caller<never>, "reject"> {
-  onPrepared(prepared: Prepared): void;
-  onDecided(decided: Decided): void;
-  onPreempted(): void;
-}
-
 const VOTE_REQUESTS: Pick<Phase<VoteRequest, Vote>, "send" | "sendMany"> = {
   send: ({ replica, deadline, span }, request, onResponse) =>
     requestVote(replica, request, deadline, onResponse, span),
@@ -103,7 +96,7 @@ const PREPARE: Phase<VoteRequest, Vote> = {
 const ACCEPT: Phase<VoteRequest, Vote> = { name: "accept", storesVersion: true, ...VOTE_REQUESTS };
 
 /**
- * One CASPaxos change of a register for a batch of client operations. Its owner calls {@link prepare} and
+ * One CASPaxos change of a register for a batch of client operations. `Proposer` calls {@link prepare} and
  * {@link decide} in turn, and repeats them while other proposers preempt it. An error says only why the proposal
  * failed. {@link OperationBatch.failures} works out whether each client operation may still have been applied.
  *
@@ -132,7 +125,6 @@ export class Proposal {
   readonly #plan: ForwardPlan;
   readonly #modules: ProposalModules;
   readonly #batch: OperationBatch;
-  readonly #owner: ProposalOwner;
   /** The highest ballot that has preempted this proposal so far. */
   #preemptedBy: Ballot;
   /**
@@ -146,13 +138,11 @@ export class Proposal {
     modules: ProposalModules,
     preemptedBy: Ballot,
     batch: OperationBatch,
-    owner: ProposalOwner,
   ) {
     this.#batch = batch;
     this.#preemptedBy = preemptedBy;
     this.#plan = plan;
     this.#modules = modules;
-    this.#owner = owner;
   }
 
   /**
@@ -160,40 +150,45 @@ export class Proposal {
    * a nearly full disk accepts it. Deletes prepare as `repair` (`preparePurpose`), so that they still get through.
    *
    * @param last this node's last decided proposal for the key, if it still knows it
+   * @throws KvError if no majority responds
    */
-  prepare(last: LastProposal | undefined): void {
-    const assigned = assignTimestamp(this.#plan, this.#modules.timestamps);
-    if (assigned instanceof Promise)
-      after(assigned, (it) => this.#requestPromises(it, last), this.#owner);
-    else this.#requestPromises(assigned, last);
-  }
-
-  #requestPromises(assigned: AssignedTimestamp, last: LastProposal | undefined): void {
+  async prepare(last: LastProposal | undefined): Promise<Prepared | "preempted"> {
+    const { clock, engine, timestamps } = this.#modules;
+    const assigning = assignTimestamp(this.#plan, timestamps);
+    const assigned = assigning instanceof Promise ? await assigning : assigning;
     this.#assigned = assigned;
     const ballot = this.#ballotAbove(last?.record.promised ?? NO_BALLOT, assigned.timestamp);
     assert(ballot > this.#preemptedBy, "a new ballot exceeds the one that preempted the last");
-    const { key } = this.#plan;
+    const { key, preferenceList } = this.#plan;
     const purpose = this.#batch.preparePurpose ?? this.#batch.purpose;
     const lookedUp = writesToLookUp(this.#batch);
     const areIncrements = this.#batch.increments !== undefined;
     const idHashes =
       lookedUp.length === 0 ? undefined : lookedUp.map(({ identity }) => identity.idHash);
-    this.#vote({ kind: "promise", key, ballot, purpose, idHashes, areIncrements }, (quorum) =>
-      this.#onPromised(quorum, { ballot, lookedUp, last }),
-    );
+    const round = this.#roundOf({ kind: "promise", key, ballot, purpose, idHashes, areIncrements });
+    if ((await engine.run(round)) !== "met") return this.#lose(round);
+    const { quorum } = round;
+    const prepared = this.#preparedOf(quorum, { ballot, lookedUp, last });
+    if (!mayHaveEvictedIds(quorum.newest)) return prepared;
+    // A replica that has just resynced has too short a history, but one that has yet to respond may have enough. Late
+    // promises still grow `quorum.histories`, which `prepared.history` reads on each call.
+    const needsMoreHistories = (): boolean =>
+      quorum.histories.length < preferenceList.length &&
+      lookedUp.some((write) => prepared.history(write).kind === "forgotten");
+    for (let polls = 0; polls < LATE_PROMISE_POLLS && needsMoreHistories(); polls++)
+      await sleep(clock, LATE_PROMISE_POLL_MS);
+    return prepared;
   }
 
-  #onPromised(quorum: VoteQuorum, { ballot, lookedUp, last }: PrepareRequest): void {
+  #preparedOf(quorum: VoteQuorum, { ballot, lookedUp, last }: PrepareRequest): Prepared {
     const { clock } = this.#modules;
     const areIncrements = this.#batch.increments !== undefined;
     const { newest: found, leaseLeftMs } = quorum;
-    const hasEvicted = mayHaveEvictedIds(found);
-    const now = clock.now();
     // No other proposer has changed the register since this node's last decided proposal.
     const isStillLast = last !== undefined && found?.accepted === last.record.accepted;
     // If it has evicted no id yet, this node has missed none, however far back.
-    const newProposerSince = hasEvicted ? now : Number.NEGATIVE_INFINITY;
-    const prepared = {
+    const newProposerSince = mayHaveEvictedIds(found) ? clock.now() : Number.NEGATIVE_INFINITY;
+    return {
       ballot,
       registerValue: this.#valueIn(found),
       window: found?.window,
@@ -209,17 +204,6 @@ export class Proposal {
       ),
       proposerSince: isStillLast ? last.proposerSince : newProposerSince,
     };
-    if (!hasEvicted) return this.#owner.onPrepared(prepared);
-    // A replica that has just resynced has too short a history, but one that has yet to respond may have enough. Late
-    // promises still grow `quorum.histories`, which `prepared.history` reads on each call.
-    const needsMoreHistories = (): boolean =>
-      quorum.histories.length < this.#plan.preferenceList.length &&
-      lookedUp.some((write) => prepared.history(write).kind === "forgotten");
-    const poll = (left: number): void => {
-      if (left === 0 || !needsMoreHistories()) return this.#owner.onPrepared(prepared);
-      after(sleep(clock, LATE_PROMISE_POLL_MS), () => poll(left - 1), this.#owner);
-    };
-    poll(LATE_PROMISE_POLLS);
   }
 
   /** A new ballot, above the one that came with this node's last proposal and any that has preempted this one. */
@@ -240,33 +224,28 @@ export class Proposal {
   /**
    * Phase 2 (accept): proposes the register's next value, even if it is unchanged. The value found may have been
    * accepted by only a minority, so the next reader might not find it otherwise.
+   *
+   * @throws KvError if no majority responds
    */
-  decide(prepared: Prepared): void {
+  async decide(prepared: Prepared): Promise<Decided | "preempted"> {
+    const { buggify, clock, engine, timestamps } = this.#modules;
     // A write id may leave the register only once a majority has stored it, or no majority of write histories would
     // know it. So if the value found may be undecided, it is first proposed unchanged.
     if (!prepared.isDecided && mayEvictIds(this.#batch, prepared)) {
       const confirmation = this.#acceptOf(prepared.ballot, prepared);
+      const confirming = this.#roundOf(confirmation);
+      if ((await engine.run(confirming)) !== "met") return this.#lose(confirming);
       // Accepting also promises the next ballot, so no second prepare phase is needed.
-      const confirmed = { ...prepared, ballot: confirmation.record.promised, isDecided: true };
-      return this.#vote(confirmation, () => this.decide(confirmed));
+      prepared = { ...prepared, ballot: confirmation.record.promised, isDecided: true };
     }
-    const current = this.#currentIn(prepared);
+
+    const { found, expired, live } = this.#currentIn(prepared);
     // Reuse the ballot's timestamp, unless a value is about to expire permanently: the clock may have jumped, and
     // `assignTimestamp` then throws `clock-unsafe`. There is also none to reuse if the prepare phase was skipped.
-    const reused = current.expired === undefined ? this.#assigned : undefined;
-    const assigned = reused ?? assignTimestamp(this.#plan, this.#modules.timestamps);
-    if (assigned instanceof Promise)
-      after(assigned, (it) => this.#propose(prepared, current, it), this.#owner);
-    else this.#propose(prepared, current, assigned);
-  }
-
-  /** `latest` is the highest timestamp that a correct clock could show; a new TTL starts no later than that. */
-  #propose(
-    prepared: Prepared,
-    { found, live }: Current,
-    { timestamp, latest }: AssignedTimestamp,
-  ): void {
-    const { buggify, clock } = this.#modules;
+    const reused = expired === undefined ? this.#assigned : undefined;
+    const assigning = reused ?? assignTimestamp(this.#plan, timestamps);
+    // `latest` is the highest timestamp that a correct clock could show; a new TTL starts no later than that.
+    const { timestamp, latest } = assigning instanceof Promise ? await assigning : assigning;
     const applied = this.#batch.apply(found, live, {
       timestamp: nextTimestamp(found, timestamp),
       latest,
@@ -278,25 +257,28 @@ export class Proposal {
     const intents = applied?.intents ?? prepared.intents;
     const leaseEndsAt = leaseEndOf(next, prepared, clock);
     const request = this.#acceptOf(prepared.ballot, { registerValue: next, window, intents });
-    if (!buggify("pause-before-write")) return this.#accept(request, prepared, leaseEndsAt);
-    const pause = sleep(clock, BUGGIFY_PAUSE_MS);
-    after(pause, () => this.#accept(request, prepared, leaseEndsAt), this.#owner);
-  }
+    if (buggify("pause-before-write")) await sleep(clock, BUGGIFY_PAUSE_MS);
 
-  #accept(request: AcceptVote, prepared: Prepared, leaseEndsAt: number | undefined): void {
     // Before its first accept, a proposal has only half of the timeout, so that another replica can be tried.
     // `restoreFullTimeout` gives it the rest.
     this.#plan.deadline.restoreFullTimeout();
-    this.#vote(request, (votes) => {
-      const { evictedWrites } = this.#modules;
-      const { key, record } = request;
-      // Add the evicted ids to the local write history now. The next proposal relies on it, and the local replica may
-      // not have stored this record yet.
-      evictedWrites.noteEvicted(key, prepared.registerValue?.recent ?? EMPTY_BYTES, record.recent);
-      if (prepared.window !== undefined && record.window !== undefined)
-        evictedWrites.noteEvictedIncrements(key, prepared.window, record.window);
-      this.#owner.onDecided({ record, votes, leaseEndsAt, proposerSince: prepared.proposerSince });
-    });
+    const round = this.#roundOf(request);
+    if ((await engine.run(round)) !== "met") return this.#lose(round);
+    const { record } = request;
+    this.#noteEvicted(prepared, record);
+    return { record, votes: round.quorum, leaseEndsAt, proposerSince: prepared.proposerSince };
+  }
+
+  /**
+   * Adds the evicted ids to the local write history now. The next proposal relies on it, and the local replica may not
+   * have stored this record yet.
+   */
+  #noteEvicted({ registerValue, window }: Prepared, record: StrongRecord): void {
+    const { evictedWrites } = this.#modules;
+    const { key } = this.#plan;
+    evictedWrites.noteEvicted(key, registerValue?.recent ?? EMPTY_BYTES, record.recent);
+    if (window !== undefined && record.window !== undefined)
+      evictedWrites.noteEvictedIncrements(key, window, record.window);
   }
 
   /** The accept request also asks for a promise of the next ballot, so the key's next proposal can skip phase 1. */
@@ -351,11 +333,11 @@ export class Proposal {
     return expiresInMs(registerValue.version, { leftMs, wallMs: clock.wallMs() }) <= 0;
   }
 
-  /** @param onMet called if a majority votes in favour */
-  #vote(request: VoteRequest, onMet: (quorum: VoteQuorum) => void): void {
+  /** It is met if a majority votes in favour. */
+  #roundOf(request: VoteRequest): VoteRound {
     const { deadline, key, preferenceList: replicas } = this.#plan;
     const quorum = new VoteQuorum({ replicas, needed: acceptorsNeeded(this.#plan) });
-    const round = new Round({
+    return new Round({
       phase: request.kind === "promise" ? PREPARE : ACCEPT,
       item: request,
       // After a preemption the proposal runs alone, because a contended key would delay the others. A replica whose
@@ -366,17 +348,16 @@ export class Proposal {
       quorum,
       deadline,
     });
-    const onEnd = (): void => (round.end === "met" ? onMet(quorum) : this.#onLost(round));
-    this.#modules.engine.start(round, onEnd, this.#owner);
   }
 
-  #onLost(round: Round<VoteRequest, Vote, VoteQuorum>): void {
+  /** Takes note of a vote that has failed. @throws KvError unless a higher ballot is the cause */
+  #lose(round: VoteRound): "preempted" {
     const { end, item: request, quorum } = round;
     if (request.kind === "accept" && quorum.failedOutcome() === "unknown")
       this.#batch.markUnknown();
     if (quorum.preemptedBy !== NO_BALLOT && end !== "deadline") {
       this.#preemptedBy = quorum.preemptedBy;
-      return this.#owner.onPreempted();
+      return "preempted";
     }
     const did = request.kind === "promise" ? "promised the ballot" : "accepted the proposal";
     const { acked, isOutOfSpace } = quorum;

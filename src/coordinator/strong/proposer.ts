@@ -7,11 +7,10 @@ import { sleep } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
 import type { ForwardPlan } from "../forwarding/forward-plan.ts";
-import { after, type Caller } from "../engine/caller.ts";
 import { checkConnected } from "../quorum/replicate.ts";
 import type { Prepared } from "./prepared.ts";
 import { registerRound } from "./query-register.ts";
-import { Proposal, type Decided, type ProposalModules, type ProposalOwner } from "./proposal.ts";
+import { Proposal, type ProposalModules } from "./proposal.ts";
 import type { OperationBatch } from "./operation-batch.ts";
 import { localHistory } from "./local-history.ts";
 import { PrePromisedBallots, type PrePromised, type PrePromisedModules } from "./pre-promised.ts";
@@ -28,13 +27,6 @@ export interface ProposerModules
 }
 
 type ProposerPlan = ForwardPlan & Pick<SequencerPlan, "configVersion" | "keyId">;
-type Responses = readonly SequencerResponse[];
-
-interface ChangeRequest {
-  readonly plan: ProposerPlan;
-  readonly batch: OperationBatch;
-  readonly caller: Caller<Responses>;
-}
 
 /**
  * Updates the register, the Paxos state of one key in a `strong` bucket, with CASPaxos (Rystsov, "CASPaxos: Replicated
@@ -53,112 +45,70 @@ export class Proposer {
   }
 
   /**
-   * Runs a batch of operations on one key. The caller must hold this node's mutex for the key. It gets a response for
-   * each operation, and is rejected only because of a bug. This does not throw.
+   * Runs a batch of operations on one key. The caller must hold this node's mutex for the key.
    *
    * @param plan the key, replicas and deadline, from the operation whose deadline applies to the batch
+   * @returns a response for each operation. It rejects only because of a bug.
    */
-  propose(plan: ProposerPlan, batch: OperationBatch, caller: Caller<Responses>): void {
+  async propose(plan: ProposerPlan, batch: OperationBatch): Promise<readonly SequencerResponse[]> {
+    const modules = this.#modules;
+    const { responsesIfPrepared } = batch;
     try {
-      checkConnected(plan, this.#modules);
-      new RegisterChange({ plan, batch, caller }, this.#prePromised, this.#modules).start();
+      checkConnected(plan, modules);
+      // This node's last decided proposal for the key. Taking it removes it from the cache, because its pre-promised
+      // ballot must never be sent with two different values.
+      const last = this.#prePromised.take(plan);
+      const proposal = new Proposal(plan, modules, last?.preemptedBy ?? NO_BALLOT, batch);
+      // A majority accepted that proposal, but one replica may have rejected it for a higher ballot (`preemptedBy`).
+      // It would reject the pre-promised one too, so then start with a prepare phase above the higher ballot.
+      const cached = last?.preemptedBy === NO_BALLOT ? this.#preparedOf(last, batch) : undefined;
+      if (last !== undefined && cached !== undefined) {
+        const needsNoProposal =
+          responsesIfPrepared !== undefined ||
+          (proposal.changesNothing(cached) && (await this.#isStillDecided(plan, last)));
+        if (needsNoProposal) {
+          // The ballot stays unused, and can serve the next batch.
+          this.#prePromised.putBack(plan, last);
+          return responsesIfPrepared ?? batch.responses(last.record, plan.w);
+        }
+      }
+
+      for (let preemptions = 0; preemptions < PROPOSALS_MAX; preemptions++) {
+        const prepared =
+          preemptions === 0 && cached !== undefined ? cached : await proposal.prepare(last);
+        // A value that was found may be undecided, and is cached only after a proposal.
+        if (
+          responsesIfPrepared !== undefined &&
+          prepared !== "preempted" &&
+          prepared.isNew === true
+        ) {
+          this.#prePromised.keepUnused(plan, prepared);
+          return responsesIfPrepared;
+        }
+        const decided = prepared === "preempted" ? prepared : await proposal.decide(prepared);
+        if (decided !== "preempted") {
+          this.#prePromised.keep(plan, decided);
+          return batch.responses(decided.record, withoutExtra(decided.votes.acked, plan));
+        }
+        const pauseMs = Math.min(PAUSE_MS * 2 ** preemptions, PAUSE_MS_MAX);
+        await sleep(modules.clock, pauseMs * modules.rng.fraction());
+      }
+      throw proposal.preemptedAgain(PROPOSALS_MAX);
     } catch (error) {
-      fail(batch, caller, error);
+      if (error instanceof KvError) return batch.failures(error);
+      throw error;
     }
-  }
-}
-
-function fail(batch: OperationBatch, caller: Caller<Responses>, error: unknown): void {
-  if (error instanceof KvError) caller.resolve(batch.failures(error));
-  else caller.reject(error);
-}
-
-/** Takes one batch through the phases of its `Proposal`, and repeats them if it is preempted. */
-class RegisterChange implements ProposalOwner {
-  readonly #plan: ProposerPlan;
-  readonly #batch: OperationBatch;
-  readonly #caller: Caller<Responses>;
-  readonly #prePromised: PrePromisedBallots;
-  readonly #modules: ProposerModules;
-  /** This node's last decided proposal for the key, with its pre-promised ballot. */
-  readonly #last: PrePromised | undefined;
-  readonly #proposal: Proposal;
-  #preemptions = 0;
-
-  constructor(
-    { plan, batch, caller }: ChangeRequest,
-    prePromised: PrePromisedBallots,
-    modules: ProposerModules,
-  ) {
-    this.#plan = plan;
-    this.#batch = batch;
-    this.#caller = caller;
-    this.#prePromised = prePromised;
-    this.#modules = modules;
-    // Taking it removes it from the cache, because a ballot must never be sent with two different values.
-    this.#last = prePromised.take(plan);
-    this.#proposal = new Proposal(plan, modules, this.#last?.preemptedBy ?? NO_BALLOT, batch, this);
-  }
-
-  start(): void {
-    const last = this.#last;
-    // A majority accepted that proposal, but one replica may have rejected it for a higher ballot (`preemptedBy`).
-    // It would reject the pre-promised one too, so then start with a prepare phase above the higher ballot.
-    const prepared = last?.preemptedBy === NO_BALLOT ? this.#preparedOf(last) : undefined;
-    if (last === undefined || prepared === undefined) return this.#proposal.prepare(last);
-    const { responsesIfPrepared } = this.#batch;
-    if (responsesIfPrepared !== undefined) {
-      this.#prePromised.putBack(this.#plan, last);
-      return this.#caller.resolve(responsesIfPrepared);
-    }
-    if (this.#proposal.changesNothing(prepared)) this.#checkStillDecided(last, prepared);
-    else this.#proposal.decide(prepared);
   }
 
   /**
    * A batch that writes nothing, such as a read or a failed condition, needs no proposal if a majority still has the
    * last one and has promised nothing since. The digest consists of the accepted and the promised ballot, so a new
-   * promise changes it. The ballot then stays unused, and can serve the next batch.
+   * promise changes it.
    */
-  #checkStillDecided(last: PrePromised, prepared: Prepared): void {
-    const round = registerRound(this.#plan);
-    const onEnd = (): void => {
-      if (round.end !== "met" || digestOf(round.quorum.decided.record) !== last.record.digest)
-        return this.#proposal.decide(prepared);
-      this.#prePromised.putBack(this.#plan, last);
-      this.#caller.resolve(this.#batch.responses(last.record, this.#plan.w));
-    };
-    this.#modules.engine.start(round, onEnd, this);
-  }
-
-  onPrepared(prepared: Prepared): void {
-    const { responsesIfPrepared } = this.#batch;
-    // A value that was found may be undecided, and is cached only after a proposal.
-    if (prepared.isNew !== true || responsesIfPrepared === undefined)
-      return this.#proposal.decide(prepared);
-    this.#prePromised.keepUnused(this.#plan, prepared);
-    this.#caller.resolve(responsesIfPrepared);
-  }
-
-  onDecided(decided: Decided): void {
-    this.#prePromised.keep(this.#plan, decided);
-    const acked = withoutExtra(decided.votes.acked, this.#plan);
-    this.#caller.resolve(this.#batch.responses(decided.record, acked));
-  }
-
-  onPreempted(): void {
-    const { clock, rng } = this.#modules;
-    const pauseMs = Math.min(PAUSE_MS * 2 ** this.#preemptions, PAUSE_MS_MAX);
-    this.#preemptions += 1;
-    const retry = (): void => {
-      if (this.#preemptions === PROPOSALS_MAX) throw this.#proposal.preemptedAgain(PROPOSALS_MAX);
-      this.#proposal.prepare(this.#last);
-    };
-    after(sleep(clock, pauseMs * rng.fraction()), retry, this);
-  }
-
-  reject(error: unknown): void {
-    fail(this.#batch, this.#caller, error);
+  async #isStillDecided(plan: ProposerPlan, last: PrePromised): Promise<boolean> {
+    const round = registerRound(plan);
+    const end = await this.#modules.engine.run(round);
+    return end === "met" && digestOf(round.quorum.decided.record) === last.record.digest;
   }
 
   /**
@@ -166,8 +116,8 @@ class RegisterChange implements ProposalOwner {
    *
    * @returns undefined if only the acceptors can tell whether one of the batch's writes was applied before
    */
-  #preparedOf(last: PrePromised): Prepared | undefined {
-    const history = localHistory(this.#batch, last, this.#modules);
+  #preparedOf(last: PrePromised, batch: OperationBatch): Prepared | undefined {
+    const history = localHistory(batch, last, this.#modules);
     if (history === undefined) return undefined;
     const { record, leaseEndsAt, proposerSince } = last;
     return {

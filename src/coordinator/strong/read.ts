@@ -7,100 +7,72 @@ import { isExpired } from "../../core/version/version.ts";
 import { viewOf } from "../../core/version/view.ts";
 import type { ReadResult } from "../../ports/operations.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
-import { after, type Caller } from "../engine/caller.ts";
 import type { ProtocolModules, ReadOperation } from "../protocol.ts";
 import { readFailure } from "../quorum/quorum-read.ts";
 import { LargeRecord } from "../quorum/read-phases.ts";
 import { KeySession } from "../sessions/key-session.ts";
 import type { Target } from "../target.ts";
 import { confirmRegister, type RegisterRead } from "./confirm.ts";
-import { registerRound, type RegisterPlan } from "./query-register.ts";
+import { registerRound } from "./query-register.ts";
 import { hidesExpiredLease, isWritable } from "../../core/mirror/mirror.ts";
 import { locksKey, mayHideWrite } from "../../core/version/strong/intent.ts";
 import { releaseIfEnded } from "../intents/resolve.ts";
 
-/** Coordinates a read of a `strong` key, which is a Paxos register. */
-export function read(
-  operation: ReadOperation,
-  modules: ProtocolModules,
-  caller: Caller<ReadResult>,
-): void {
-  new StrongRead(operation, modules, caller).query();
-}
-
 /**
- * A linearizable read. If a majority has accepted the same proposal, it is decided and nothing is written. Otherwise the
- * key's proposer re-proposes the register's value.
+ * A linearizable read of a `strong` key, which is a Paxos register.
  *
  * If a transaction has staged a write of the key (an intent), it may have committed already. The read then asks the
  * transaction's primary key, which records the outcome. If the transaction has ended, the staged write is applied or
  * dropped, and the key is read once more.
  */
-class StrongRead {
-  readonly #operation: ReadOperation;
-  readonly #plan: RegisterPlan;
-  readonly #modules: ProtocolModules;
-  readonly #caller: Caller<ReadResult>;
-  /** A strong read needs no session, but a client that sent a session token gets one back. */
-  readonly #session: KeySession | undefined;
-  #isReread = false;
-
-  constructor(operation: ReadOperation, modules: ProtocolModules, caller: Caller<ReadResult>) {
-    const { request, target, deadline } = operation;
-    const { key, preferenceList, extra, replicas } = target;
-    this.#operation = operation;
-    this.#plan = { key, preferenceList, extra, w: replicas.w, deadline };
-    this.#modules = modules;
-    this.#caller = caller;
-    this.#session = KeySession.of(request, target, modules);
-  }
-
-  /**
-   * Queries twice before proposing. A write in flight has usually arrived by the second query, whereas a proposal queues
-   * behind all pending writes of the key.
-   */
-  query(earlier?: RegisterQuorum): void {
-    const plan = this.#plan;
-    const modules = this.#modules;
-    const { smallOnly, target } = this.#operation;
-    const round = registerRound(plan, smallOnly, earlier);
-    const onEnd = (): void => {
-      const { end, quorum } = round;
-      const needed = acceptorsNeeded(plan);
-      if (end === "deadline" || quorum.responded < needed)
-        throw readFailure(round, needed, quorum.responded);
-      if (end === "met" && !needsProposal(quorum, target, modules.timestamps)) {
-        const { record, acked } = quorum.decided;
-        return this.#resolveIntent({ record, needed: plan.w, acked: withoutExtra(acked, plan) });
-      }
-      if (smallOnly === true && quorum.lacksRecord) throw new LargeRecord();
-      // Unless the quorum is met, enough replicas responded, but they disagree.
-      if (end !== "met" && earlier === undefined) return this.query(quorum);
-      after(confirmRegister(plan, modules), (found) => this.#resolveIntent(found), this.#caller);
-    };
-    modules.engine.start(round, onEnd, this.#caller);
-  }
-
-  /**
-   * One re-read is enough: this intent is gone by then, so any other belongs to a later transaction, and was placed
-   * during this operation. The version under it was current at that moment, so returning it is linearizable.
-   */
-  #resolveIntent(found: RegisterRead): void {
-    const intent = asRegister(found.record)?.intents.find(locksKey);
-    if (!mayHideWrite(intent) || this.#isReread) return this.#respond(found);
-    this.#isReread = true;
-    const { deadline, key } = this.#plan;
+export async function read(
+  operation: ReadOperation,
+  modules: ProtocolModules,
+): Promise<ReadResult> {
+  const { request, target, deadline } = operation;
+  // A strong read needs no session, but a client that sent a session token gets one back.
+  const session = KeySession.of(request, target, modules);
+  let found = await readRegister(operation, modules);
+  const intent = asRegister(found.record)?.intents.find(locksKey);
+  if (mayHideWrite(intent)) {
     const limits = { until: deadline.endsAt, span: deadline.span };
-    after(
-      releaseIfEnded(key, intent, limits, this.#modules).catch(throwUnconfirmed),
-      (state) => (state === "released" ? this.query() : this.#respond(found)),
-      this.#caller,
-    );
+    const state = await releaseIfEnded(target.key, intent, limits, modules).catch(throwUnconfirmed);
+    // One re-read is enough: this intent is gone by then, so any other belongs to a later transaction, and was placed
+    // during this operation. The version under it was current at that moment, so returning it is linearizable.
+    if (state === "released") found = await readRegister(operation, modules);
   }
+  return resultOf(found, target, session, modules.timestamps);
+}
 
-  #respond(found: RegisterRead): void {
-    const { target } = this.#operation;
-    this.#caller.resolve(resultOf(found, target, this.#session, this.#modules.timestamps));
+/**
+ * If a majority has accepted the same proposal, it is decided and nothing is written. Otherwise the key's proposer
+ * re-proposes the register's value.
+ *
+ * It queries twice before proposing. A write in flight has usually arrived by the second query, whereas a proposal
+ * queues behind all pending writes of the key.
+ */
+async function readRegister(
+  { target, deadline, smallOnly }: ReadOperation,
+  modules: ProtocolModules,
+): Promise<RegisterRead> {
+  const { key, preferenceList, extra, replicas } = target;
+  const plan = { key, preferenceList, extra, w: replicas.w, deadline };
+  const needed = acceptorsNeeded(plan);
+  let earlier: RegisterQuorum | undefined;
+  for (;;) {
+    const round = registerRound(plan, smallOnly, earlier);
+    const end = await modules.engine.run(round);
+    const { quorum } = round;
+    if (end === "deadline" || quorum.responded < needed)
+      throw readFailure(round, needed, quorum.responded);
+    if (end === "met" && !needsProposal(quorum, target, modules.timestamps)) {
+      const { record, acked } = quorum.decided;
+      return { record, needed: plan.w, acked: withoutExtra(acked, plan) };
+    }
+    if (smallOnly === true && quorum.lacksRecord) throw new LargeRecord();
+    if (end === "met" || earlier !== undefined) return confirmRegister(plan, modules);
+    // Enough replicas have responded, but they disagree.
+    earlier = quorum;
   }
 }
 

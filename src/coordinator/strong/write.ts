@@ -6,9 +6,8 @@ import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import { etagOf } from "../../core/version/etag.ts";
 import { viewOf } from "../../core/version/view.ts";
 import type { WriteResult } from "../../ports/operations.ts";
-import { Converting, type Caller } from "../engine/caller.ts";
 import { proposingOrder } from "../engine/replica-order.ts";
-import { Forward, type ForwardResult } from "../forwarding/forward.ts";
+import { forward, type ForwardResult } from "../forwarding/forward.ts";
 import type { ForwardPlan } from "../forwarding/forward-plan.ts";
 import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
 import { KeySession } from "../sessions/key-session.ts";
@@ -18,21 +17,18 @@ import { assert } from "../../core/assert.ts";
  * Coordinates a write of a `strong` key: forwards it to the key's proposer, which checks the condition and writes in
  * one Paxos proposal, and turns the response into the client's result or error.
  *
- * Fails with KvError `write-id-reused` from the proposer, and as {@link Forward} and {@link writeResultOf} do.
+ * @throws KvError `write-id-reused` from the proposer, and as {@link forward} and {@link writeResultOf}
  */
-export function write(
+export async function write(
   operation: WriteOperation,
   modules: ProtocolModules,
-  caller: Caller<WriteResult>,
-): void {
+): Promise<WriteResult> {
   // Undefined without a client session. Created first, so that an invalid token fails before anything is written.
   const session = KeySession.of(operation.request, operation.target, modules);
   const plan = forwardPlanOf(operation, modules);
-  const onDecided = new Converting(caller, (decided: ForwardResult) =>
-    writeResultOf(operation, plan, decided, session),
-  );
   const order = proposingOrder(modules.replicas, plan.preferenceList);
-  new Forward(plan, order, modules, onDecided).start();
+  const decided = await forward(plan, order, modules);
+  return writeResultOf(operation, plan, decided, session);
 }
 
 function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): ForwardPlan {

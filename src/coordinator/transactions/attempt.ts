@@ -13,24 +13,16 @@ import {
 } from "../../core/version/strong/intent.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Admission } from "../admission/admission.ts";
-import {
-  after,
-  andThen,
-  Converting,
-  finishWith,
-  promised,
-  startAll,
-  type Caller,
-} from "../engine/caller.ts";
+import { awaitAll } from "../await-all.ts";
 import {
   commitRecordOf,
   forgetCommit,
   leaveToRecovery,
   releaseCommitted,
 } from "../intents/resolve.ts";
-import { runStep, startStep, type StepModules } from "../intents/steps.ts";
+import { runStep, type StepModules } from "../intents/steps.ts";
 import { KeyLockedError } from "../forwarding/forward.ts";
-import { keysBeforeLock, lockSecondaries, type LockCaller, type LockMode } from "./lock-order.ts";
+import { keysBeforeLock, lockSecondaries, type LockMode } from "./lock-order.ts";
 import type { AttemptEnd, Participant, TransactionPlan } from "./plan.ts";
 import { hasDistantQuorum, prepareAhead } from "./prepare-ahead.ts";
 import type { Strategy } from "./strategy.ts";
@@ -73,8 +65,6 @@ interface AttemptOptions {
   /** The previous attempt's {@link Attempt.releaseMs}, or 0. */
   readonly releaseMs: number;
   readonly strategy: Strategy;
-  /** Runs when all keys are locked, for an atomic read. A commit proves that they stayed locked. */
-  readonly whileLocked: (() => Promise<void>) | undefined;
 }
 
 export interface AttemptModules extends StepModules {
@@ -84,13 +74,9 @@ export interface AttemptModules extends StepModules {
 /**
  * One attempt to lock the keys of a transaction and to commit it. A request may make several (`run-transaction.ts`). An
  * "earlier attempt" is any with the same write id, whether of this request or of another that the client has sent.
- *
- * It is a state machine, which the results of its steps advance: `start` locks the primary, then come
- * `#lockSecondaries`, `#onLocked`, `#commit`, `#onCommitResult` and `#complete`. Every path leads to `#end`. Waits out
- * of lock order, and the commit of a ticket, which may wait too, are `async`.
  */
-export class Attempt implements Caller<AttemptEnd> {
-  /** Whether it may have committed, however it ends. */
+export class Attempt {
+  /** Whether it may have committed, whatever `run` returns or throws. */
   mayHaveCommitted = false;
   /** The anchor has ruled out an earlier commit. Otherwise a check may have failed only because of its writes. */
   hasNoEarlierCommit = false;
@@ -105,9 +91,6 @@ export class Attempt implements Caller<AttemptEnd> {
   readonly #patienceMs: number;
   readonly #restarts: number;
   readonly #strategy: Strategy;
-  readonly #whileLocked: AttemptOptions["whileLocked"];
-  /** undefined unless it is running. */
-  #caller: Caller<AttemptEnd> | undefined;
   /**
    * The id of its intents. It starts as `name/`, and the primary's proposer appends a hash of its ballot. So if a
    * delayed copy of the lock step arrives after an abort, it places another id, which the commit step does not match.
@@ -126,12 +109,11 @@ export class Attempt implements Caller<AttemptEnd> {
   readonly #growthBytes = new Map<RecordKey, number>();
 
   constructor(
-    { name, patienceMs, releaseMs, restarts, strategy, whileLocked }: AttemptOptions,
+    { name, patienceMs, releaseMs, restarts, strategy }: AttemptOptions,
     plan: TransactionPlan,
     modules: AttemptModules,
   ) {
     this.#strategy = strategy;
-    this.#whileLocked = whileLocked;
     this.#id = `${strategy.order === "wide" ? wideName(plan.beganAtMs, name) : name}/`;
     this.#patienceMs = patienceMs;
     this.#restarts = restarts;
@@ -140,66 +122,29 @@ export class Attempt implements Caller<AttemptEnd> {
     this.#modules = modules;
   }
 
-  /** It fails with a KvError if a key is unavailable, or stays locked for too long. */
-  start(caller: Caller<AttemptEnd>): void {
-    const { primary, claim, order } = this.#strategy;
-    this.#caller = caller;
-    const mode = claim === "try" ? "try" : "wait";
-    const onPrimary = this.#unlessEnded(() => this.#lockSecondaries());
-    const distant = this.#restarts === 0 && order === "parallel" ? this.#distantSecondaries() : [];
-    if (distant.length === 0) return this.#lock(primary, mode, onPrimary);
-    const locking = promised<AttemptEnd | undefined>((onEnd) => this.#lock(primary, mode, onEnd));
-    this.#preparing = prepareAhead(distant, locking, this.#plan, this.#modules);
-    // It is awaited only when the attempt ends.
-    this.#preparing.catch(() => undefined);
-    finishWith(locking, onPrimary);
-  }
-
-  resolve(end: AttemptEnd): void {
-    this.#end((caller) => caller.resolve(end));
-  }
-
-  reject(error: unknown): void {
-    this.#end((caller) => caller.reject(error));
-  }
-
   /**
-   * Drops the attempt's intents, and then reports. Invariant: once it may have committed, it drops none here, because a
-   * secondary would lose its part of the transaction.
+   * @param whileLocked runs when all keys are locked, for an atomic read. A commit proves that they stayed locked.
+   * @throws KvError if a key is unavailable, or stays locked for too long
    */
-  #end(report: (caller: Caller<AttemptEnd>) => void): void {
-    const caller = this.#caller;
-    assert(caller !== undefined, "an attempt ends once");
-    this.#caller = undefined;
-    const onReleased = (): void => {
-      const preparing = this.#preparing;
-      if (preparing === undefined) return report(caller);
-      after(
-        this.#modules.admission.runInBackground(() => preparing),
-        () => report(caller),
-        caller,
-      );
-    };
-    if (this.mayHaveCommitted) onReleased();
-    else this.#release([...this.#possiblyLocked], andThen(onReleased, caller));
-  }
-
-  /** A caller of locks that goes on with `next` if they are all placed. */
-  #unlessEnded(next: () => void): LockCaller {
-    return andThen((end) => (end === undefined ? next() : this.resolve(end)), this);
-  }
-
-  #onLocked(): void {
-    const { buggify, clock } = this.#modules;
-    checkNetGrowth(this.#growthBytes);
-    const onReady = (): void => {
-      if (!buggify("pause-before-commit")) return this.#commit();
+  async run(whileLocked?: () => Promise<void>): Promise<AttemptEnd> {
+    const { admission, buggify, clock } = this.#modules;
+    try {
+      const end = await this.#lockAll();
+      if (end !== undefined) return end;
+      checkNetGrowth(this.#growthBytes);
+      if (whileLocked !== undefined) await whileLocked();
       // Fault injection in simulations: a slow coordinator, which uses up most of its time while it holds the locks.
-      const pauseMs = Math.max(0, (this.#plan.locksUntil - clock.now()) * 0.9);
-      after(sleep(clock, pauseMs), () => this.#commit(), this);
-    };
-    if (this.#whileLocked === undefined) onReady();
-    else after(this.#whileLocked(), onReady, this);
+      if (buggify("pause-before-commit"))
+        await sleep(clock, Math.max(0, (this.#plan.locksUntil - clock.now()) * 0.9));
+      if (this.#isTooLateToCommit()) throw outOfTime();
+      return await this.#commit();
+    } finally {
+      // Invariant: once it may have committed, it drops no intent here, or a secondary would lose its part of the
+      // transaction.
+      if (!this.mayHaveCommitted) await this.#release([...this.#possiblyLocked]);
+      const preparing = this.#preparing;
+      if (preparing !== undefined) await admission.runInBackground(() => preparing);
+    }
   }
 
   /** A commit that the deadline cuts short has an unknown outcome, whereas an abort is certain. */
@@ -210,38 +155,32 @@ export class Attempt implements Caller<AttemptEnd> {
     return until - now < FINISHING_STEPS * this.#fastestLockMs;
   }
 
-  #lockSecondaries(): void {
-    const lock = (participant: Participant, mode: LockMode, caller: LockCaller): void => {
-      if (mode !== "wait-once") return this.#lockSecondary(participant, mode, caller);
-      const locking = promised<AttemptEnd | undefined>((onEnd) =>
-        this.#lockSecondary(participant, mode, onEnd),
-      );
-      finishWith(
-        this.#outOfOrder(locking, () => this.#conflictAfterAbort()),
-        caller,
-      );
-    };
-    const onEnd = this.#unlessEnded(() => this.#onLocked());
-    lockSecondaries(this.#plan.participants, this.#strategy, lock, onEnd);
+  /** @returns undefined if all keys are locked */
+  async #lockAll(): Promise<AttemptEnd | undefined> {
+    const { primary, claim, order } = this.#strategy;
+    const primaryLock = this.#lock(primary, claim === "try" ? "try" : "wait");
+    if (this.#restarts === 0 && order === "parallel") this.#prepareSecondaries(primaryLock);
+    const primaryEnd = await primaryLock;
+    if (primaryEnd !== undefined) return primaryEnd;
+    return await lockSecondaries(this.#plan.participants, this.#strategy, (participant, mode) => {
+      const locking = this.#lock(participant, mode);
+      return mode === "wait-once"
+        ? this.#outOfOrder(locking, () => this.#conflictAfterAbort())
+        : locking;
+    });
   }
 
-  #lockSecondary(participant: Participant, mode: LockMode, caller: LockCaller): void {
-    const reject = (error: unknown): void => {
-      if (error instanceof KeyLockedError && this.#givesUp(mode))
-        return caller.resolve(this.#conflictAt(participant));
-      this.#hasFailed = true;
-      caller.reject(error);
-    };
-    this.#lock(participant, mode, { resolve: (end) => caller.resolve(end), reject });
-  }
-
-  #distantSecondaries(): readonly Participant[] {
-    return this.#plan.participants.filter(
+  #prepareSecondaries(primaryLock: Promise<unknown>): void {
+    const distant = this.#plan.participants.filter(
       (one) =>
         one !== this.#strategy.primary &&
         one.write !== undefined &&
         hasDistantQuorum(one, this.#modules.replicas),
     );
+    if (distant.length === 0) return;
+    this.#preparing = prepareAhead(distant, primaryLock, this.#plan, this.#modules);
+    // It is awaited only when the attempt ends.
+    this.#preparing.catch(() => undefined);
   }
 
   /**
@@ -285,8 +224,8 @@ export class Attempt implements Caller<AttemptEnd> {
     return mode === "wait-once" || this.#hasFailed;
   }
 
-  /** Places the attempt's lock or ticket on one key. */
-  #lock(participant: Participant, mode: LockMode, caller: LockCaller): void {
+  /** @returns undefined if the key has the attempt's lock or ticket now */
+  async #lock(participant: Participant, mode: LockMode): Promise<AttemptEnd | undefined> {
     const { primary, claim } = this.#strategy;
     const { anchor, beganAtMs, configVersion, contentHash, locksUntil, span, until } = this.#plan;
     const { key, condition, write } = participant;
@@ -321,16 +260,22 @@ export class Attempt implements Caller<AttemptEnd> {
       parent: this.#plan.parent,
     };
     const sentAt = this.#modules.clock.now();
-    const onResult = new Converting(caller, (result: StepResult) => {
-      const { intent } = result;
-      if (intent !== undefined && intent.kind !== "committed" && intent.id.startsWith(this.#id)) {
-        this.#noteLock(participant, intent, result.growthBytes, sentAt);
-        return undefined;
-      }
-      if (!mayStillRun) this.#possiblyLocked.delete(participant);
-      return this.#refusalIn(result, participant) ?? this.#conflictAt(participant, result);
-    });
-    startStep({ key, step, write, afterWait }, scope, this.#modules, onResult);
+    let result: StepResult;
+    try {
+      result = await runStep({ key, step, write, afterWait }, scope, this.#modules);
+    } catch (error) {
+      if (error instanceof KeyLockedError && participant !== primary && this.#givesUp(mode))
+        return this.#conflictAt(participant);
+      this.#hasFailed = true;
+      throw error;
+    }
+    const { intent } = result;
+    if (intent !== undefined && intent.kind !== "committed" && intent.id.startsWith(this.#id)) {
+      this.#noteLock(participant, intent, result.growthBytes, sentAt);
+      return undefined;
+    }
+    if (!mayStillRun) this.#possiblyLocked.delete(participant);
+    return this.#refusalIn(result, participant) ?? this.#conflictAt(participant, result);
   }
 
   #noteLock(
@@ -367,52 +312,44 @@ export class Attempt implements Caller<AttemptEnd> {
     return { kind: "conflict", obstacle: isEarlier ? "earlier-key" : "later-key" };
   }
 
-  #commit(): void {
-    if (this.#isTooLateToCommit()) throw outOfTime();
-    const { clock } = this.#modules;
+  async #commit(): Promise<AttemptEnd> {
+    const [plan, modules, id] = [this.#plan, this.#modules, this.#id];
     const { primary, claim } = this.#strategy;
-    const others = this.#plan.participants.filter((one) => one !== primary);
+    const others = plan.participants.filter((one) => one !== primary);
     // The commit record lists only the written keys. The locks of keys that were only checked are just released.
     const secondaries = others.filter(({ write }) => write).map(({ key }) => keyTextOf(key));
     this.mayHaveCommitted = true;
-    const step = { kind: "commit", id: this.#id, timestamp: this.#timestamp, secondaries } as const;
-    const sentAt = clock.now();
-    const onResult = andThen((result: StepResult) => {
-      if (claim !== "ticket") this.commitMs = clock.now() - sentAt;
-      this.#onCommitResult(step, result, others);
-    }, this);
-    if (claim === "ticket") finishWith(this.#redeem(step), onResult);
-    else startStep({ key: primary.key, step }, this.#plan, this.#modules, onResult);
-  }
-
-  #onCommitResult(step: CommitStep, result: StepResult, others: readonly Participant[]): void {
-    const { primary, claim } = this.#strategy;
-    const record = commitRecordOf(step.id, result.intent);
+    const step = { kind: "commit", id, timestamp: this.#timestamp, secondaries } as const;
+    const sentAt = modules.clock.now();
+    const result = await (claim === "ticket"
+      ? this.#redeem(step)
+      : runStep({ key: primary.key, step }, plan, modules));
+    if (claim !== "ticket") this.commitMs = modules.clock.now() - sentAt;
+    const record = commitRecordOf(id, result.intent);
     // Only written secondaries need a commit record. Without any, none is stored, and `isApplied` is the only proof.
-    if (record === undefined && !result.isApplied)
-      return this.#release(
-        others,
-        andThen(() => this.resolve({ kind: "lost" }), this),
-      );
+    if (record === undefined && !result.isApplied) {
+      await this.#release(others);
+      return { kind: "lost" };
+    }
     if (record === undefined && claim === "ticket") {
-      assert(step.secondaries.length > 0, "the commit of a ticket leaves a commit record");
+      assert(secondaries.length > 0, "the commit of a ticket leaves a commit record");
       // The ticket was still there, and was removed. So no copy of the commit step has succeeded, or ever will.
       this.mayHaveCommitted = false;
       this.#possiblyLocked.delete(primary);
-      return this.resolve(
-        this.#refusalIn(result, primary) ?? { kind: "conflict", obstacle: "commit" },
-      );
+      return this.#refusalIn(result, primary) ?? { kind: "conflict", obstacle: "commit" };
     }
     // Listings, the change feed and mirrors do not see versions that are only staged. So the transaction is
     // acknowledged only once every key has its new version.
-    const checked = others.filter(({ write }) => write === undefined);
-    const timestamp = record?.timestamp ?? step.timestamp;
-    const parts = [(onEnd: Caller<void>) => this.#release(checked, onEnd)];
-    if (record !== undefined) parts.push((onEnd) => this.#complete(record, onEnd));
-    startAll(parts, (start, onEnd: Caller<void>) => start(onEnd), {
-      resolve: () => this.resolve({ kind: "committed", timestamp }),
-      reject: (error) => this.reject(asUnconfirmed(error)),
-    });
+    const finishing = [this.#release(others.filter(({ write }) => write === undefined))];
+    if (record !== undefined) finishing.push(this.#complete(record));
+    try {
+      await awaitAll(finishing);
+    } catch (error) {
+      if (!(error instanceof KvError)) throw error;
+      const detail = `the transaction has committed, but not all of its keys have confirmed it: ${error.message}`;
+      throw new KvError("write-unknown", detail, {}, { cause: error });
+    }
+    return { kind: "committed", timestamp: record?.timestamp ?? step.timestamp };
   }
 
   /**
@@ -429,8 +366,7 @@ export class Attempt implements Caller<AttemptEnd> {
       const redeeming = runStep({ key, step, write, afterWait: () => undefined }, plan, modules);
       if (primary === plan.participants.at(-1)) return await redeeming;
       return await this.#outOfOrder(redeeming, async () => {
-        const others = plan.participants.filter((one) => one !== primary);
-        await promised<void>((caller) => this.#release(others, caller));
+        await this.#release(plan.participants.filter((one) => one !== primary));
         return { isApplied: true };
       });
     } catch (error) {
@@ -439,29 +375,25 @@ export class Attempt implements Caller<AttemptEnd> {
     }
   }
 
-  #complete(record: CommitRecord, caller: Caller<void>): void {
+  async #complete(record: CommitRecord): Promise<void> {
     const [plan, modules] = [this.#plan, this.#modules];
-    const forget = () => forgetCommit(this.#strategy.primary.key, record, plan, modules);
-    const onReleased = (): void => finishWith(modules.admission.runInBackground(forget), caller);
-    releaseCommitted(record, plan, modules, andThen(onReleased, caller));
+    await releaseCommitted(record, plan, modules);
+    await modules.admission.runInBackground(() =>
+      forgetCommit(this.#strategy.primary.key, record, plan, modules),
+    );
   }
 
   /** Drops this attempt's intents. A step that fails is ignored: the key's replicas resolve what it leaves. */
-  #release(participants: readonly Participant[], caller: Caller<void>): void {
-    const { clock } = this.#modules;
+  async #release(participants: readonly Participant[]): Promise<void> {
     const step = { kind: "release", id: this.#id } as const;
-    const sentAt = clock.now();
-    const release = ({ key }: Participant, onEnd: Caller<unknown>): void =>
-      finishWith(runStep({ key, step }, this.#plan, this.#modules).catch(leaveToRecovery), onEnd);
-    const onReleased = (): void => void (this.releaseMs = clock.now() - sentAt);
-    startAll(participants, release, new Converting(caller, onReleased));
+    const sentAt = this.#modules.clock.now();
+    await awaitAll(
+      participants.map(({ key }) =>
+        runStep({ key, step }, this.#plan, this.#modules).catch(leaveToRecovery),
+      ),
+    );
+    this.releaseMs = this.#modules.clock.now() - sentAt;
   }
-}
-
-function asUnconfirmed(error: unknown): unknown {
-  if (!(error instanceof KvError)) return error;
-  const detail = `the transaction has committed, but not all of its keys have confirmed it: ${error.message}`;
-  return new KvError("write-unknown", detail, {}, { cause: error });
 }
 
 export function outOfTime(): KvError {

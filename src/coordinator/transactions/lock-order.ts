@@ -1,4 +1,4 @@
-import { andThen, startAll, type Caller } from "../engine/caller.ts";
+import { awaitAll } from "../await-all.ts";
 import type { AttemptEnd, Participant } from "./plan.ts";
 import type { Strategy } from "./strategy.ts";
 
@@ -8,10 +8,8 @@ import type { Strategy } from "./strategy.ts";
  */
 export type LockMode = "try" | "wait-once" | "wait" | "wound";
 
-/** Gets undefined if the keys are locked now. */
-export type LockCaller = Caller<AttemptEnd | undefined>;
-type Lock = (participant: Participant, mode: LockMode, caller: LockCaller) => void;
-type Ends = readonly (AttemptEnd | undefined)[];
+/** @returns undefined if the key is locked now */
+type Lock = (participant: Participant, mode: LockMode) => Promise<AttemptEnd | undefined>;
 
 /**
  * Locks the secondaries of an attempt that has its primary.
@@ -19,39 +17,34 @@ type Ends = readonly (AttemptEnd | undefined)[];
  * An attempt uses `wait` only for a key that comes after all those it has locked, so such waits cannot form a cycle.
  * With `parallel`, it has the primary `a` and tries `b`, `c` and `d` at once. If only `d` is busy, it waits for `d`. If
  * `b` is busy and it has locked `c`, it ends in a conflict: the holder of `b` may be waiting for `c`.
+ *
+ * @returns undefined if all keys are locked
  */
-export function lockSecondaries(
+export async function lockSecondaries(
   participants: readonly Participant[],
   strategy: Strategy,
   lock: Lock,
-  caller: LockCaller,
-): void {
+): Promise<AttemptEnd | undefined> {
   const { primary, order } = strategy;
+  const lockAtOnce = (some: readonly Participant[], mode: LockMode) =>
+    awaitAll(some.map((one) => lock(one, mode)));
   const secondaries = participants.filter((one) => one !== primary);
+  if (order === "wide") return decisiveEnd(await lockAtOnce(secondaries, "wound"));
   const earlier = keysBeforeLock(participants, strategy);
-  const lockAtOnce = (mode: LockMode, next: (ends: Ends) => void): void =>
-    startAll(
-      secondaries,
-      (one, onEnd: LockCaller) => lock(one, mode, onEnd),
-      andThen(next, caller),
-    );
-  const lockInTurn = (from: number): void => {
-    const participant = secondaries[from];
-    if (participant === undefined) return caller.resolve(undefined);
-    const next = (end: AttemptEnd | undefined): void =>
-      end === undefined ? lockInTurn(from + 1) : caller.resolve(end);
-    lock(participant, earlier.includes(participant) ? "wait-once" : "wait", andThen(next, caller));
-  };
-  if (order === "wide") return lockAtOnce("wound", (ends) => caller.resolve(decisiveEnd(ends)));
-  const triesAll = order === "parallel" && (secondaries.length > 1 || earlier.length > 0);
-  if (!triesAll) return lockInTurn(0);
-  lockAtOnce("try", (ends) => {
+  let waitsFrom = 0;
+  if (order === "parallel" && (secondaries.length > 1 || earlier.length > 0)) {
+    const ends = await lockAtOnce(secondaries, "try");
     const end = decisiveEnd(ends);
-    if (end?.kind !== "conflict") return caller.resolve(end);
-    const busyAt = ends.indexOf(end);
-    const holdsLaterKey = busyAt < earlier.length || ends.includes(undefined, busyAt);
-    return holdsLaterKey ? caller.resolve(end) : lockInTurn(busyAt);
-  });
+    if (end?.kind !== "conflict") return end;
+    waitsFrom = ends.indexOf(end);
+    const holdsLaterKey = waitsFrom < earlier.length || ends.includes(undefined, waitsFrom);
+    if (holdsLaterKey) return end;
+  }
+  for (const participant of secondaries.slice(waitsFrom)) {
+    const end = await lock(participant, earlier.includes(participant) ? "wait-once" : "wait");
+    if (end !== undefined) return end;
+  }
+  return undefined;
 }
 
 /** The keys that are locked out of order, after a primary that follows them. A ticket is no lock. */
@@ -66,7 +59,7 @@ export function keysBeforeLock(
  * `repeated` wins over a rejection, which the earlier attempt's own writes may have caused. Next is the rejection that
  * comes first in the request, and then the conflict that comes first in lock order.
  */
-function decisiveEnd(ends: Ends): AttemptEnd | undefined {
+function decisiveEnd(ends: readonly (AttemptEnd | undefined)[]): AttemptEnd | undefined {
   return (
     ends.find((end) => end?.kind === "repeated") ??
     ends.filter((end) => end?.kind === "rejected").toSorted((a, b) => a.index - b.index)[0] ??

@@ -11,7 +11,7 @@ import {
   patienceFor,
 } from "../../core/version/strong/intent.ts";
 import { Attempt, outOfTime, type AttemptModules } from "./attempt.ts";
-import type { AttemptEnd, Earlier, Participant, Rejected, TransactionPlan } from "./plan.ts";
+import type { Earlier, Participant, Rejected, TransactionPlan } from "./plan.ts";
 import {
   currentRejection,
   isUnused,
@@ -19,7 +19,7 @@ import {
   type PrecedenceModules,
 } from "./precedence.ts";
 import type { Setback, Strategies } from "./strategy.ts";
-import { awaitAll, promised } from "../engine/caller.ts";
+import { awaitAll } from "../await-all.ts";
 import { leaveToRecovery, releaseIfEnded } from "../intents/resolve.ts";
 import { runStep, type StepModules } from "../intents/steps.ts";
 import type { ProtocolModules } from "../protocol.ts";
@@ -78,11 +78,11 @@ export async function runTransaction(
       const patienceMs = setbacks.includes("lost") ? PATIENCE_MS_MAX : slowMs;
       const name = modules.generateWriteId();
       const attempt: Attempt = new Attempt(
-        { name, patienceMs, releaseMs, restarts: setbacks.length, strategy, whileLocked },
+        { name, patienceMs, releaseMs, restarts: setbacks.length, strategy },
         slowMs > PATIENCE_MS_MIN ? { ...plan, firstTryMs: slowMs } : plan,
         modules,
       );
-      const end = await promised<AttemptEnd>((caller) => attempt.start(caller)).finally(() => {
+      const end = await attempt.run(whileLocked).finally(() => {
         // This request's earlier attempts cannot commit any more, so the anchor's verdict on them is final.
         if (attempt.hasNoEarlierCommit) mayHaveCommitted = false;
         // A transaction without an anchor writes nothing, so its outcome is never in doubt.

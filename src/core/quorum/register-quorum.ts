@@ -18,7 +18,7 @@ interface Group {
  * The quorum of a `strong` read, which tries to do without a Paxos round. It looks for a proposal that a majority has
  * accepted: that one is decided, and nothing newer had been decided when the read started. While a write is in flight
  * the replicas differ, and querying one more usually resolves that. The verdict is `unreachable` also if a majority
- * responds but disagrees. The read then queries again, and finally runs a Paxos round (`StrongRead`).
+ * responds but disagrees. The read then queries again, and finally runs a Paxos round (`strong/read.ts`).
  */
 export class RegisterQuorum {
   readonly #tally: Tally;

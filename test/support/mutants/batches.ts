@@ -45,7 +45,7 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
     checkers: ["one-effect"],
     file: "src/coordinator/lww/write",
     find: "if (witnesses.length > 0)",
-    replace: "if (witnesses.length > 0 && this.#plan.deadline.batch === undefined)",
+    replace: "if (witnesses.length > 0 && plan.deadline.batch === undefined)",
   },
   "group-shares-first-timestamp": {
     breaks: "every key of a group is ordered after the newest timestamp of the first key",

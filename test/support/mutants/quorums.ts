@@ -7,9 +7,8 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     seeds: 50,
     checkers: ["write-order", "regular"],
     file: "src/coordinator/lww/write",
-    find: "const round = queryRound(plan, this.#attempt);",
-    replace:
-      "return this.#fixTimestamp({ newest: 0, recent: new Uint8Array(0), witnesses: [] }, assigned); const round = undefined;",
+    find: "let query = await queryTimestamp(plan, attempt, modules);",
+    replace: "let query = { newest: 0, recent: new Uint8Array(0), witnesses: [] };",
   },
   "query-quorum-of-one": {
     breaks: "the timestamp query phase uses one replica, which may have missed the newest write",

@@ -36,7 +36,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/strong/proposal",
     find: "const next = (applied ?? found).registerValue;",
     replace:
-      "const next = (applied ?? found).registerValue; if (applied === undefined) return this.#owner.onDecided({ votes: new VoteQuorum({ replicas: this.#plan.preferenceList, needed: 1 }), record: encodeStrong(this.#plan.key, { promised: prepared.ballot, accepted: prepared.ballot, registerValue: next, window: prepared.window, intents: prepared.intents }) });",
+      "const next = (applied ?? found).registerValue; if (applied === undefined) return ({ votes: new VoteQuorum({ replicas: this.#plan.preferenceList, needed: 1 }), record: encodeStrong(this.#plan.key, { promised: prepared.ballot, accepted: prepared.ballot, registerValue: next, window: prepared.window, intents: prepared.intents }) });",
   },
   "condition-not-atomic": {
     breaks: "a condition is checked by a separate read before the write, not atomically",
@@ -45,9 +45,9 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     mode: "strong",
     checkers: ["linearizable-register"],
     file: "src/coordinator/strong/write",
-    find: "new Forward(plan, order, modules, onDecided).start();",
+    find: "const decided = await forward(plan, order, modules);",
     replace:
-      'const { ifMatch, ifNoneMatch } = plan.condition ?? {}; new Forward({ ...plan, action: "read" }, order, modules, { reject: (error) => caller.reject(error), resolve: (decided) => { const found = decided.kind === "unmet" ? viewOf(decided.record, NO_TIMESTAMP).version : undefined; const etag = found?.content === undefined ? undefined : etagOf(found); const isMet = (ifMatch?.includes(etag) ?? true) && (ifNoneMatch === undefined || etag === undefined); if (decided.kind === "unmet" && isMet) new Forward({ ...plan, condition: undefined }, order, modules, onDecided).start(); else onDecided.resolve(decided); } }).start();',
+      'const { ifMatch, ifNoneMatch } = plan.condition ?? {}; let decided = await forward({ ...plan, action: "read" }, order, modules); const found = decided.kind === "unmet" ? viewOf(decided.record, NO_TIMESTAMP).version : undefined; const etag = found?.content === undefined ? undefined : etagOf(found); const holds = (ifMatch?.includes(etag) ?? true) && (ifNoneMatch === undefined || etag === undefined); if (decided.kind === "unmet" && holds) decided = await forward({ ...plan, condition: undefined }, order, modules);',
   },
   "wiped-replica-votes": {
     breaks: "a replica votes although it may have lost its promises and accepted values",

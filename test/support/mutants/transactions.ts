@@ -21,9 +21,9 @@ const WITHOUT_SECOND_PASS: Edit = {
 };
 const FORGOTTEN_EARLY: Edit = {
   file: ATTEMPT,
-  find: "releaseCommitted(record, plan, modules, andThen(onReleased, caller));",
+  find: "await releaseCommitted(",
   replace:
-    "after(forget(), () => releaseCommitted(record, plan, modules, andThen(onReleased, caller)), caller);",
+    "await forgetCommit(this.#strategy.primary.key, record, plan, modules); await releaseCommitted(",
 };
 
 /** Mutants of transactions. Each omits one rule of the protocol. */
@@ -31,9 +31,9 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   "secondaries-locked-with-primary": {
     breaks: "a transaction locks all keys at once, so its primary may be locked after an abort",
     file: ATTEMPT,
-    find: "const onPrimary =",
+    find: 'const primaryLock = this.#lock(primary, claim === "try" ? "try" : "wait");',
     replace:
-      'const onEnd = this.#unlessEnded(() => this.#onLocked()); return startAll(this.#plan.participants, (it, onOne) => this.#lock(it, "wait", onOne), andThen((ends) => onEnd.resolve(ends.find(Boolean)), this)); const onPrimary =',
+      'return (await awaitAll(this.#plan.participants.map((it) => this.#lock(it, "wait")))).find(Boolean); const primaryLock = undefined;',
     also: [WITHOUT_BALLOT],
   },
   "primary-id-without-ballot": {
@@ -43,9 +43,9 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   "check-without-intent": {
     breaks: "a key that is only checked may change before the commit",
     file: ATTEMPT,
-    find: "afterWait }, scope, this.#modules, onResult);",
+    find: "const { intent } = result;",
     replace:
-      "afterWait }, scope, this.#modules, write || participant === primary ? onResult : andThen((result) => this.#release([participant], andThen(() => onResult.resolve(result), caller)), caller));",
+      "if (!write && participant !== primary) await this.#release([participant]); const { intent } = result;",
   },
   "expiry-ignores-intent": {
     breaks: "a value expires although a transaction that has checked it may still commit",
@@ -86,8 +86,8 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   "intent-on-absent-key-unseen": {
     breaks: "a read of a key that was never written ignores its intent",
     file: "src/coordinator/strong/read",
-    find: "if (!mayHideWrite(intent) ||",
-    replace: "if (!found.record?.registerValue || !mayHideWrite(intent) ||",
+    find: "if (mayHideWrite(intent))",
+    replace: "if (found.record?.registerValue && mayHideWrite(intent))",
   },
   "atomic-read-reads-once": {
     ...WITHOUT_SECOND_PASS,
@@ -264,16 +264,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     seeds: 5,
     checkers: ["strict-serializable"],
     file: ATTEMPT,
-    find: "startStep({ key: primary.key, step }, this.#plan, this.#modules, onResult);",
-    replace:
-      "this.#release(others, andThen(() => startStep({ key: primary.key, step }, this.#plan, this.#modules, onResult), this));",
-    also: [
-      {
-        file: ATTEMPT,
-        find: "finishWith(this.#redeem(step), onResult);",
-        replace:
-          "this.#release(others, andThen(() => finishWith(this.#redeem(step), onResult), this));",
-      },
-    ],
+    find: "this.mayHaveCommitted = true;",
+    replace: "this.mayHaveCommitted = true; await this.#release(others);",
   },
 };

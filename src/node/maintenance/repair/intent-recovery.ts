@@ -7,7 +7,7 @@ import { Worker } from "../../background/worker.ts";
 import { INTENT_INDEX } from "../../replica/store/indexes/key-index.ts";
 import type { Store } from "../../replica/store/store.ts";
 import { repairOnLiveReplicas, Repairs, type RepairModules } from "./repairs.ts";
-import { awaitAll } from "../../../coordinator/engine/caller.ts";
+import { awaitAll } from "../../../coordinator/await-all.ts";
 
 const SWEEP_INTERVAL_MS = 500;
 /** How long `drain` lets running transactions finish before it aborts them. */

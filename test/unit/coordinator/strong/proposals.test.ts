@@ -4,7 +4,6 @@
 import { describe, expect, test } from "vitest";
 import { Deadline } from "../../../../src/coordinator/engine/deadline.ts";
 import type { ForwardPlan } from "../../../../src/coordinator/forwarding/forward-plan.ts";
-import { promised } from "../../../../src/coordinator/engine/caller.ts";
 import { Engine } from "../../../../src/coordinator/engine/engine.ts";
 import { Proposer, type ProposerModules } from "../../../../src/coordinator/strong/proposer.ts";
 import { WriteBatch } from "../../../../src/coordinator/strong/write-batch.ts";
@@ -252,11 +251,7 @@ class ProposerFixture implements Replicas {
       condition,
     };
     const batch = new WriteBatch([plan], this.#modules);
-    const [response] = await this.time.settled(
-      promised<readonly SequencerResponse[]>((caller) =>
-        this.#proposer.propose(plan, batch, caller),
-      ),
-    );
+    const [response] = await this.time.settled(this.#proposer.propose(plan, batch));
     if (response === undefined) throw new Error("the write has no response");
     if (response.kind === "failed") throw response.error;
     return response;
