@@ -192,6 +192,7 @@ describe("keepTtl", () => {
   const json = (bucket: string) => client.jsonBucket<number>(bucket);
   const MODIFIERS: Record<string, (bucket: string, key: string, ttl: Ttl) => Promise<unknown>> = {
     "update strong": (bucket, key, ttl) => json(bucket).update(key, () => 2, ttl),
+    "update siblings": (bucket, key, ttl) => json(bucket).update(key, () => 2, ttl),
     "putIfUnchanged strong": async (bucket, key, ttl) =>
       json(bucket).putIfUnchanged(key, 2, await json(bucket).getEntry(key), ttl),
     "transact strong": (bucket, key, ttl) =>
@@ -204,9 +205,8 @@ describe("keepTtl", () => {
   test.each(Object.entries(MODIFIERS))("is the default of %s", async (name, modify) => {
     const [, mode = ""] = name.split(" ");
     const bucket = `expiring-${mode}`;
-    await client.admin.putBucket(bucket, { mode, ttlSeconds: null });
-    await json(bucket).put("lasting", 1);
-    await client.admin.putBucket(bucket, { ttlSeconds: 5 * 3_600 });
+    await client.admin.putBucket(bucket, { mode, ttlSeconds: 5 * 3_600 });
+    await json(bucket).put("lasting", 1, { ttlSeconds: null });
     for (const key of ["kept", "longer", "renewed"])
       await json(bucket).put(key, 1, { ttlSeconds: 3_600 });
     const start = (await endOf("kept", bucket)) - HOUR_MS;
