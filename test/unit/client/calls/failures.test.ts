@@ -5,6 +5,7 @@ import session from "express-session";
 import { createSessionStore } from "../../../../src/client/adapters/express-session.ts";
 import { KvClient } from "../../../../src/client/client.ts";
 import { FakeNode, found, problem, type Behaviour } from "../../../support/fakes/fake-node.ts";
+import { VirtualEndpoints } from "../sending/virtual-endpoints.ts";
 import { errorOf } from "../support.ts";
 
 const [KEY, bucket] = ["ada@example.org", "emails"];
@@ -68,8 +69,9 @@ test.for([
   [undefined, "a key in bucket 'emails'"],
   [true, `'${KEY}'`],
 ] as const)("with keysInErrors: %s, a held lock is %s", async ([keysInErrors, place]) => {
-  const kv = await connect(keysInErrors, () => problem("condition-unmet"));
-  const error = await errorOf(kv.lock(KEY, { bucket, timeoutMs: 1 }));
+  const network = await VirtualEndpoints.open(() => problem("condition-unmet"));
+  const kv = network.client([1], { keysInErrors });
+  const error = await network.run(errorOf(kv.lock(KEY, { bucket, timeoutMs: 1 })));
   expect(error.message).toBe(`${place} has another holder after 1 ms of waiting`);
   expect([error.data.key, logged(error).includes("ada@")]).toEqual([KEY, keysInErrors === true]);
 });
