@@ -97,7 +97,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
   "no-write-back": {
     breaks: "a read returns the newest version without making sure that later reads see it",
     seeds: 100,
-    first: 10,
+    first: 24,
     checkers: ["monotonic-reads"],
     file: "src/coordinator/quorum/quorum-read",
     find: "await writeBack(plan, action, modules);",
