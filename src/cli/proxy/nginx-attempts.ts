@@ -45,10 +45,11 @@ ${resolvesPerRequest(settings) ? WITHOUT_GROUPS : WITH_GROUPS}
         ${first("long", [longTimeout], retry("_long"))}
         # A batch without a write id gets one attempt. Only an address that cannot be reached is skipped.
         ${first("once", [longTimeout, "proxy_next_upstream error;"])}
-        # A request beyond limit_conn passes while the budget for bursts lasts: nginx checks each kind of limit only
-        # once per request. A surge uses the budget up, and its excess gets 429.
+        # A request beyond limit_conn passes, at a steady pace, while the budget for bursts lasts: nginx checks each kind
+        # of limit only once per request. A surge uses the budget up, and its excess gets 429.
         location @burst {
             limit_req zone=kv_bursts burst=${burstMax} nodelay;
+            limit_req zone=kv_pace burst=${burstMax};
             limit_req_status 429;
             error_page 429 /problem;
             root /dev/null;

@@ -3,8 +3,8 @@
  * time. A burst ends by itself, so a budget of requests may pass beyond the limit. A surge uses that up within
  * seconds, and its excess is then refused at once.
  *
- * The excess does not wait in a queue: callers would give up just after their turn came, and the nodes would spend
- * their time on new connections and abandoned requests.
+ * The rest of a surge does not wait in a queue: callers would give up just after their turn came, and the nodes would
+ * spend their time on new connections and abandoned requests.
  */
 import type { ProxySettings } from "./settings.ts";
 
@@ -13,7 +13,7 @@ export const REQUESTS_PER_NODE = 350;
 /** Fewer nodes need as many requests in flight while their disks are slow. */
 export const NODES_MIN = 3;
 export const RETRY_AFTER_SECONDS = 1;
-/** The budget for a minute, as a multiple of the limit. A larger one lets the start of a surge overload the nodes. */
+/** The budget for a minute, as a multiple of the limit. */
 const BURST_FACTOR = 2;
 
 /** A regular expression for the raw target of a request that waits on purpose, or renews a lease. */
