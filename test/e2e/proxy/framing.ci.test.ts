@@ -63,9 +63,9 @@ const PLAIN_NGINX: ProxyProgram = {
   generate: ({ listen, nodes: [node] }) => {
     const page = readFileSync(join(PROJECT, "docs/operate/proxies.md"), "utf8");
     const [, block = ""] = /^```nginx\n(.*?)^```$/ms.exec(page) ?? [];
-    expect(block.trimEnd().split("\n")).toHaveLength(10);
+    expect(block.trimEnd().split("\n")).toHaveLength(11);
     const local = block
-      .replace("listen 8080;", `listen ${listen}; location = /healthz { return 200; }`)
+      .replace("listen 127.0.0.1:8080;", `listen ${listen}; location = /healthz { return 200; }`)
       .replace(/10\.0\.0\.([12]):7080/g, `127.0.0.1$1:${node?.address.port}`)
       .replace("10.0.0.3:7080", `127.0.0.1:${node?.address.port}`);
     const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
