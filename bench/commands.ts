@@ -50,7 +50,7 @@ export const COMMANDS: readonly BenchCommand[] = [
       "--rounds 3",
       "--seconds 0.4",
       "--nodes 3",
-      "--commit COMMIT",
+      "--before COMMIT",
       "--quick",
       "--write",
     ],

@@ -10,10 +10,10 @@ import { thisMachine } from "../machine.ts";
 import { writeBlocks } from "../release/page.ts";
 import { dataKey } from "./bucket.ts";
 import { reads, writes } from "./key-rows.ts";
-import { measureRow, sideOf, type Figure } from "./measure.ts";
+import { measureRow, sideOf, type Figure, type Side } from "./measure.ts";
 import { parseOptions, type ApiOptions } from "./options.ts";
 import type { Row } from "./row.ts";
-import { startEtcdServers, startQuorateServers } from "./stores.ts";
+import { startEtcdServers, startQuorateServers, type Servers, type Store } from "./stores.ts";
 import { figureText, tableOf } from "./tables.ts";
 import { RESTART_ROW } from "./tool-rows.ts";
 
@@ -24,17 +24,24 @@ const WARM_UP = (["lww", "siblings", "strong"] as const).flatMap((mode) => [
 ]);
 /** The length of each part of the warm-up, which runs twice. */
 const WARM_UP_ROUNDS = 4;
-const STORES = ["Quorate", "etcd"];
+
+/** The cluster that this build is compared with. */
+interface Peer {
+  readonly servers: Servers<Store>;
+  readonly warmUp: readonly (Side | undefined)[];
+  sideOf(row: Row): Side | undefined;
+}
 
 async function main(): Promise<void> {
   const options = parseOptions(process.argv.slice(2));
-  const etcdVersion = provideEtcd();
+  const { before } = options;
+  const peerVersion = before === undefined ? `etcd ${provideEtcd()}` : `the build of ${before}`;
   const { cores, cpu, node } = thisMachine();
   const results = new Map<number, ReadonlyMap<Row, readonly Figure[]>>();
   for (const keys of options.sizes) results.set(keys, await measureSize(keys, options));
   const report = [
-    `Measured on ${cores} cores (${cpu}), with Node.js ${node.slice(1)} and etcd ${etcdVersion}.`,
-    tableOf(options.rows, results),
+    `Measured on ${cores} cores (${cpu}), with Node.js ${node.slice(1)} and ${peerVersion}.`,
+    tableOf(options.rows, results, before),
   ].join("\n\n");
   console.log(report);
   if (options.write) await writeBlocks({ api: report });
@@ -43,16 +50,17 @@ async function main(): Promise<void> {
 /** Each size has new clusters. */
 async function measureSize(
   keys: number,
-  { commit, nodes, rounds, rows, seconds }: ApiOptions,
+  options: ApiOptions,
 ): Promise<ReadonlyMap<Row, readonly Figure[]>> {
+  const { before = "etcd", nodes, rounds, rows, seconds } = options;
   await using resources = new AsyncDisposableStack();
   const folder = resources.adopt(mkdtempSync(folderPrefix("test")), removeFolder);
-  const program = commit === undefined ? kvMain(undefined) : kvOfCommit(commit);
-  const quorate = resources.use(await startQuorateServers(program, nodes));
-  const etcd = resources.use(await startEtcdServers(folder));
+  const quorate = resources.use(await startQuorateServers(kvMain(undefined), nodes));
+  const peer = await startPeer(options, folder);
+  resources.use(peer.servers);
   const plan = { keys, folder, rounds, seconds, timeoutMs: STEP_TIMEOUT_MS };
   const dataSet = Array.from({ length: keys }, (_, nth) => dataKey(nth));
-  for (const servers of [quorate, etcd]) {
+  for (const servers of [quorate, peer.servers]) {
     await using loading = new AsyncDisposableStack();
     const scope = { ...plan, resources: loading, signal: new AbortController().signal };
     await servers.connect(scope).bucket("data").fill(dataSet);
@@ -61,27 +69,34 @@ async function measureSize(
   let isWarm = false;
   for (const row of rows) {
     if (!isWarm && row !== RESTART_ROW) {
-      // Only Quorate compiles its code while it runs.
-      const warmUp = { ...plan, rounds: 1, seconds: WARM_UP_ROUNDS * seconds };
-      await measureRow(
-        WARM_UP.map((workload) => sideOf(quorate, workload)),
-        warmUp,
-      );
+      const sides = [...WARM_UP.map((workload) => sideOf(quorate, workload)), ...peer.warmUp];
+      await measureRow(sides, { ...plan, rounds: 1, seconds: WARM_UP_ROUNDS * seconds });
       isWarm = true;
     }
-    const figures = await measureRow([sideOf(quorate, row.quorate), sideOf(etcd, row.etcd)], plan);
+    const figures = await measureRow([sideOf(quorate, row.quorate), peer.sideOf(row)], plan);
     results.set(row, figures);
-    logRow(`${keys} keys, ${row.id} (${row.unit})`, figures);
+    logRow(`${keys} keys, ${row.id} (${row.unit})`, ["Quorate", before], figures);
   }
   return results;
 }
 
-function logRow(name: string, figures: readonly Figure[]): void {
+async function startPeer({ before, nodes }: ApiOptions, folder: string): Promise<Peer> {
+  if (before === undefined) {
+    const servers = await startEtcdServers(folder);
+    // Only Quorate compiles its code while it runs.
+    return { servers, warmUp: [], sideOf: (row) => sideOf(servers, row.etcd) };
+  }
+  const servers = await startQuorateServers(kvOfCommit(before), nodes);
+  const warmUp = WARM_UP.map((workload) => sideOf(servers, workload));
+  return { servers, warmUp, sideOf: (row) => sideOf(servers, row.quorate) };
+}
+
+function logRow(name: string, stores: readonly string[], figures: readonly Figure[]): void {
   const texts = figures.flatMap((figure, at) => {
     if (figure === undefined) return [];
-    if (typeof figure === "number") return `${STORES[at]} ${figureText(figure)}`;
+    if (typeof figure === "number") return `${stores[at]} ${figureText(figure)}`;
     process.exitCode = 1;
-    return `${STORES[at]} failed: ${figure.failure}`;
+    return `${stores[at]} failed: ${figure.failure}`;
   });
   console.error(`${process.uptime().toFixed(0)} s: ${name}: ${texts.join("; ")}`);
 }

@@ -28,7 +28,8 @@ export interface ApiOptions {
   readonly rounds: number;
   readonly seconds: number;
   readonly nodes: number;
-  readonly commit: string | undefined;
+  /** A commit whose build takes the place of etcd. */
+  readonly before: string | undefined;
   readonly write: boolean;
 }
 
@@ -41,7 +42,7 @@ export function parseOptions(args: readonly string[]): ApiOptions {
       rounds: { type: "string" },
       seconds: { type: "string" },
       nodes: { type: "string" },
-      commit: { type: "string" },
+      before: { type: "string" },
       quick: { type: "boolean" },
       write: { type: "boolean" },
     },
@@ -58,7 +59,7 @@ export function parseOptions(args: readonly string[]): ApiOptions {
     rounds: atLeastOne("rounds", given.rounds),
     seconds: positive("seconds", given.seconds),
     nodes: atLeastOne("nodes", given.nodes),
-    commit: values.commit,
+    before: values.before,
     write,
   };
 }
