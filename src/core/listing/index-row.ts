@@ -49,11 +49,11 @@ export const NO_EXPIRY = Number.MAX_SAFE_INTEGER;
 
 /** Agrees with `isLive` at every timestamp. The record's values are not needed. */
 export function livenessOf(record: KvRecord | undefined): Liveness {
-  const single = record?.mode === "strong" ? record.registerValue : record;
-  if (single === undefined) return undefined;
-  if (single.mode === "lww" && !single.expires) return single.isDeleted ? undefined : "plain";
+  if (record === undefined) return undefined;
+  if (record.mode !== "siblings" && !record.expires) return record.isDeleted ? undefined : "plain";
+  const single = record.mode === "strong" ? record.registerValue : record;
   let liveness: number | undefined;
-  for (const { content, expiresAt = NO_EXPIRY, lease } of single.versions) {
+  for (const { content, expiresAt = NO_EXPIRY, lease } of single?.versions ?? []) {
     if (content === undefined) continue;
     // A lock is live until its tombstone is written.
     liveness = Math.max(liveness ?? 0, kindOfLease(lease) === "requested" ? NO_EXPIRY : expiresAt);

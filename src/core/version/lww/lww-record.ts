@@ -96,7 +96,7 @@ export class LwwRecord implements RecentRange {
 
   /** Whether the version is a tombstone, also read from the flags. */
   get isDeleted(): boolean {
-    return ((this.bytes[FLAGS_OFFSET] ?? 0) & FLAG_TOMBSTONE) !== 0;
+    return isTombstoneAt(this.bytes, 0);
   }
 
   get digest(): string {
@@ -120,6 +120,10 @@ export const LWW_OVERHEAD_BYTES_MAX =
 /** The timestamp of the record that begins at this offset. A register reads the record in it this way. */
 export function lwwTimestampAt(bytes: Uint8Array, start: number): HlcTimestamp {
   return u64At(bytes, start + FLAGS_OFFSET + 1) as HlcTimestamp;
+}
+
+export function isTombstoneAt(bytes: Uint8Array, start: number): boolean {
+  return ((bytes[start + FLAGS_OFFSET] ?? 0) & FLAG_TOMBSTONE) !== 0;
 }
 
 export function hasExpiryAt(bytes: Uint8Array, start: number): boolean {

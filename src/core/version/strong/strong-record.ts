@@ -14,6 +14,7 @@ import {
 import {
   checkLww,
   hasExpiryAt,
+  isTombstoneAt,
   LwwRecord,
   lwwTimestampAt,
   recentEndOf,
@@ -121,6 +122,11 @@ export class StrongRecord implements RecentRange {
 
   get expires(): boolean {
     return this.hasValue && hasExpiryAt(this.bytes, this.#valueAt);
+  }
+
+  /** Whether the key was deleted or never written. */
+  get isDeleted(): boolean {
+    return !this.hasValue || isTombstoneAt(this.bytes, this.#valueAt);
   }
 
   get recentStart(): number {
