@@ -75,6 +75,11 @@ export interface ScanBounds {
   readonly entriesMax: number;
   /** The total size of keys and values. The last entry of a page may exceed it, so a page can always hold one entry. */
   readonly bytesMax: number;
+  /**
+   * All intact values of the range are ASCII, and others may come back changed. LevelDB's binding can then pass them
+   * as text, instead of allocating a buffer for each, which is an eighth of the cost of a listing.
+   */
+  readonly hasAsciiValues?: boolean | undefined;
 }
 
 export interface StoragePage {

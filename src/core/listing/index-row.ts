@@ -1,6 +1,5 @@
 import { allocateBytes, concatBytes } from "../encoding/bytes.ts";
-import { CHECKSUM_BYTES, hasValidChecksum, writeChecksum } from "../encoding/checksum.ts";
-import { ByteWriter, u64At } from "../encoding/codec.ts";
+import { crc32 } from "../encoding/hash.ts";
 import { timestampOfMs, type HlcTimestamp } from "../hlc.ts";
 import type { BucketName, Key } from "../ids.ts";
 import {
@@ -21,15 +20,19 @@ import { boundsIn, type KeyRange } from "./key-range.ts";
 // partition, so a bucket's keys are in order across all partitions. With sizes in bytes:
 //
 //     key     'k' | bucket | partitionSegments, or 0x00 | key
-//     value   partition, 1 | [expiry, 8] | CRC-32 of the row's key and everything before, 4
+//     value   partition, 2 | [expiry, 8] | CRC-32 of the row's key and everything before, 5
 //
+// The value's numbers have seven bits in each byte, because a scan of ASCII values costs less (`hasAsciiValues`).
 // A row has no version, so an overwrite leaves it as it is unless the expiry changes.
 
 const KIND_ROW = 0x6b;
 /** A record key's kind and partition. */
 const RECORD_HEAD_BYTES = 3;
-const PLAIN_BYTES = 1 + CHECKSUM_BYTES;
+const PARTITION_BYTES = 2;
 const EXPIRY_BYTES = 8;
+const CHECKSUM_BYTES = 5;
+const PLAIN_BYTES = PARTITION_BYTES + CHECKSUM_BYTES;
+const RADIX = 128;
 
 /** The key range of all rows. */
 export const ROW_RANGE = { after: Uint8Array.of(KIND_ROW), before: Uint8Array.of(KIND_ROW + 1) };
@@ -84,22 +87,36 @@ export function rowOf(
 ): { readonly key: Uint8Array; readonly value: Uint8Array | undefined } {
   const key = rowKeyOf(address);
   if (liveness === undefined) return { key, value: undefined };
-  const writer = new ByteWriter(PLAIN_BYTES + EXPIRY_BYTES);
-  writer.u8(partitionOfRecordKey(address));
-  if (liveness !== "plain") writer.u64(liveness);
-  writeChecksum(writer, key);
-  return { key, value: writer.written() };
+  const value = allocateBytes(PLAIN_BYTES + (liveness === "plain" ? 0 : EXPIRY_BYTES));
+  const end = value.length - CHECKSUM_BYTES;
+  writeNumber(value, 0, PARTITION_BYTES, partitionOfRecordKey(address));
+  if (liveness !== "plain") writeNumber(value, PARTITION_BYTES, end, liveness);
+  writeNumber(value, end, value.length, crc32(value, crc32(key), 0, end));
+  return { key, value };
 }
 
 /** @returns undefined if the row is corrupt */
 export function livenessInRow(key: Uint8Array, value: Uint8Array): Liveness {
-  if (!hasValidChecksum(key, value)) return undefined;
-  if (value.length === PLAIN_BYTES) return "plain";
-  return value.length === PLAIN_BYTES + EXPIRY_BYTES ? u64At(value, 1) : undefined;
+  const isPlain = value.length === PLAIN_BYTES;
+  if (!isPlain && value.length !== PLAIN_BYTES + EXPIRY_BYTES) return undefined;
+  const end = value.length - CHECKSUM_BYTES;
+  if (crc32(value, crc32(key), 0, end) !== numberIn(value, end, value.length)) return undefined;
+  return isPlain ? "plain" : numberIn(value, PARTITION_BYTES, end);
 }
 
 export function partitionInRow(value: Uint8Array): number {
-  return value[0] ?? 0;
+  return numberIn(value, 0, PARTITION_BYTES);
+}
+
+function writeNumber(bytes: Uint8Array, start: number, end: number, number: number): void {
+  for (let at = end - 1, rest = number; at >= start; at--, rest = Math.floor(rest / RADIX))
+    bytes[at] = rest % RADIX;
+}
+
+function numberIn(bytes: Uint8Array, start: number, end: number): number {
+  let number = 0;
+  for (let at = start; at < end; at++) number = number * RADIX + (bytes[at] ?? 0);
+  return number;
 }
 
 /** The client's key, as a view. */

@@ -76,7 +76,11 @@ export async function findInIndex(
       if (search.isOver) break;
       const failure = query.refusal();
       if (failure !== undefined) return failure;
-      const bounds = { entriesMax: search.rowsWanted, bytesMax: SCAN_BYTES_MAX };
+      const bounds = {
+        entriesMax: search.rowsWanted,
+        bytesMax: SCAN_BYTES_MAX,
+        hasAsciiValues: true,
+      };
       page = await storage.scanMetadata(search.rest, bounds);
     }
     search.endHead();

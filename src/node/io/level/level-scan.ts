@@ -86,14 +86,15 @@ interface IteratorPage extends StoragePage {
 async function readPage(
   db: Database,
   { gt, lt, reverse }: Range,
-  { entriesMax, bytesMax }: ScanBounds,
+  { entriesMax, bytesMax, hasAsciiValues }: ScanBounds,
 ): Promise<IteratorPage> {
   const entries: Entry[] = [];
   // Two more than the page may have: see scanLevelKeys.
-  const iterator = iteratorOf(db, {
+  const iterator = iteratorOf<Uint8Array | string>(db, {
     gt,
     lt,
     reverse,
+    valueEncoding: hasAsciiValues === true ? "utf8" : undefined,
     highWaterMarkBytes: bytesMax,
     limit: entriesMax + 2,
   });
@@ -104,7 +105,7 @@ async function readPage(
       if (taken.length === 0)
         return { entries, ended: true, damaged: false, hasIteratorEnded: true };
       for (const [key, value] of taken) {
-        entries.push({ key, value });
+        entries.push({ key, value: typeof value === "string" ? Buffer.from(value) : value });
         bytes += key.length + value.length;
       }
       if (entries.length > entriesMax) {
@@ -165,10 +166,10 @@ async function isIntact(
 }
 
 /** `openIterators` releases the snapshot at once, so that a long scan does not hold one. The view stays fixed. */
-function iteratorOf(
+function iteratorOf<Value = Uint8Array>(
   db: Database,
-  options: IteratorOptions<Uint8Array, Uint8Array>,
-): Iterator<Database, Uint8Array, Uint8Array> {
+  options: IteratorOptions<Uint8Array, Value>,
+): Iterator<Database, Uint8Array, Value> {
   return openIterators(db, (snapshot) => db.iterator({ ...options, snapshot }));
 }
 
