@@ -144,6 +144,8 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
     http-request return ${SURGE_REFUSAL} if counted full { int(1),table_http_req_rate(bursts) ge "$KV_BURST_MAX" }
     http-request track-sc1 int(1) table bursts if counted full
     http-request track-sc1 int(1) table requests if counted # unless the previous rule has taken sc1
+    # Idle connections must not keep out the clients that wait to be accepted.
+    http-after-response set-header Connection close if { fe_conn ge "$KV_CLIENTS_MAX" }
 
     acl own res.hdr(X-Own) -m found
     http-after-response set-status 502 if own { status 503 }

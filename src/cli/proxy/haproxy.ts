@@ -12,9 +12,9 @@ export function haproxyConfig(settings: ProxySettings): string {
   const { command, readTimeoutMs, longReadTimeoutMs } = settings;
   // Less than the inner hop's two attempts to connect, so that hung nodes cause a 504, and not a 502.
   const connectingMs = settings.upstreamTls === undefined ? 500 : 2_000;
-  const { requestsMax, burstMax } = surgeLimitOf(settings);
+  const { requestsMax, budgetPerMinute } = surgeLimitOf(settings);
   // The connections beyond the limit carry refusals, and requests that wait on purpose.
-  const clientsMax = Math.max(CLIENTS_MIN, Math.ceil(1.5 * requestsMax));
+  const clientsMax = Math.max(CLIENTS_MIN, Math.ceil(1.25 * requestsMax));
   return `# HAProxy 2.6 or later in front of Quorate: docs/operate/proxies.md.
 # To change the nodes, TLS or timeouts, generate this file again:
 #
@@ -27,7 +27,7 @@ global
     setenv KV_READ_TIMEOUT ${duration(readTimeoutMs)} # above the nodes' --request-timeout-ms, so that they respond first
     setenv KV_ATTEMPT_TIMEOUT ${duration(readTimeoutMs + connectingMs)} # KV_READ_TIMEOUT, plus the time to connect
     setenv KV_REQUESTS_MAX ${requestsMax} # requests in flight, beyond which a surge is refused
-    setenv KV_BURST_MAX ${burstMax} # requests a minute that may pass beyond that limit
+    setenv KV_BURST_MAX ${budgetPerMinute} # requests a minute that may pass beyond that limit
     setenv KV_CLIENTS_MAX ${clientsMax} # connections; further ones wait to be accepted
     maxconn ${4 * clientsMax} # four times KV_CLIENTS_MAX, for inner and idle connections: two file descriptors each (ulimit -n)
     no strict-limits # under a lower ulimit -n, start with a warning

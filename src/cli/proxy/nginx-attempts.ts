@@ -18,8 +18,8 @@ export function nginxAttempts(settings: ProxySettings): string {
   const hasNames = settings.nodes.some(isName);
   const longTimeout = `proxy_read_timeout ${duration(settings.longReadTimeoutMs)};`;
   const at = (attempt: Attempt): string => locationsOf(attempt, settings);
-  const { requestsMax, burstMax } = surgeLimitOf(settings);
-  const limit = [`limit_conn kv_requests ${requestsMax};`, "error_page 418 = @burst;"];
+  const { requestsMax, queueMax } = surgeLimitOf(settings);
+  const limit = [`limit_conn kv_requests ${requestsMax};`, "error_page 418 = @queue;"];
   const first = (
     name: string,
     directives: readonly string[],
@@ -45,11 +45,9 @@ ${resolvesPerRequest(settings) ? WITHOUT_GROUPS : WITH_GROUPS}
         ${first("long", [longTimeout], retry("_long"))}
         # A batch without a write id gets one attempt. Only an address that cannot be reached is skipped.
         ${first("once", [longTimeout, "proxy_next_upstream error;"])}
-        # A request beyond limit_conn passes, at a steady pace, while the budget for bursts lasts: nginx checks each kind
-        # of limit only once per request. A surge uses the budget up, and its excess gets 429.
-        location @burst {
-            limit_req zone=kv_bursts burst=${burstMax} nodelay;
-            limit_req zone=kv_pace burst=${burstMax};
+        # A request beyond limit_conn waits here, and passes at a steady rate. A surge fills the queue, and its excess gets 429.
+        location @queue {
+            limit_req zone=kv_queue burst=${queueMax};
             limit_req_status 429;
             error_page 429 /problem;
             root /dev/null;

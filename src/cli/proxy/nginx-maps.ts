@@ -191,14 +191,11 @@ const RETRY_BUDGET = String.raw`    # One partitioned node returns a few 504s, b
     limit_req_status 504;`;
 
 function surgeMaps(settings: ProxySettings): string {
-  const { requestsMax, burstMax } = surgeLimitOf(settings);
-  // At once, the budget would overload the nodes at the start of a surge. HAProxy's limit on connections paces it there.
-  const perSecond = Math.max(100, Math.ceil(requestsMax / 3));
+  const { dequeuedPerSecond } = surgeLimitOf(settings);
   return String.raw`    # ---- surges --------------------------------------------------------------------------------------
     limit_conn_zone $kv_counted zone=kv_requests:1m;
     limit_conn_status 418; # not 429, which a node sends too
-    limit_req_zone $kv_counted zone=kv_bursts:1m rate=${burstMax}r/m;
-    limit_req_zone $kv_counted zone=kv_pace:1m rate=${perSecond}r/s;
+    limit_req_zone $kv_counted zone=kv_queue:1m rate=${dequeuedPerSecond}r/s;
     ${UNCOUNTED_COMMENT}
     map $request_uri $kv_counted {
         "~${UNCOUNTED_TARGET}" "";

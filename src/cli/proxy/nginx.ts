@@ -9,6 +9,7 @@ import {
   type CertificateFiles,
   type ProxySettings,
 } from "./settings.ts";
+import { surgeLimitOf } from "./surge-limit.ts";
 
 export function nginxConfig(settings: ProxySettings): string {
   const { command, nodes, readTimeoutMs, longReadTimeoutMs, isOldNginx = false } = settings;
@@ -27,7 +28,7 @@ error_log stderr error; # the locations turn it off, because the errors of a req
 pid nginx.pid; # relative to -p, like the temporary files
 
 events {
-    worker_connections 4096; # two per request; the process needs that many file descriptors (ulimit -n)
+    worker_connections ${4_096 + surgeLimitOf(settings).queueMax}; # two per request, one while it is queued; the process needs that many file descriptors (ulimit -n)
 }
 
 http {

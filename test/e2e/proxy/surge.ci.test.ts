@@ -1,12 +1,18 @@
-import { expect, test } from "vitest";
+import { once } from "node:events";
+import { connect } from "node:net";
+import { assert, expect, test } from "vitest";
 import { eventually } from "../../support/eventually.ts";
 import { send, type RawRequest } from "../../support/http/raw-http.ts";
 import { describeEachProxy } from "../../support/proxy/each-proxy.ts";
 import { expectProblem, startProxyWithStubs } from "../../support/proxy/proxy-with-stubs.ts";
 
-const REQUESTS_MAX = 2;
+const REQUESTS_MAX = 1;
+/** More than nginx queues, or HAProxy's budget allows. */
+const EXCESS = 20;
 /** The proxy waits longer for such a request than this test can take. */
 const PATIENT = "timeout=30000";
+/** More than HAProxy accepts at a time with that limit. */
+const CONNECTIONS = 1_010;
 const UNCOUNTED: readonly Omit<RawRequest, "port">[] = [
   { target: `/v1/kv/b/k?${PATIENT}&wait` },
   { target: `/v1/kv/b/k?wait=true&${PATIENT}`, method: "PUT" },
@@ -22,42 +28,54 @@ const UNCOUNTED: readonly Omit<RawRequest, "port">[] = [
 ];
 
 describeEachProxy("a surge", (program) => {
-  test.each([1, 3])(
-    "is refused beyond the limit, once the budget for bursts is used up (nodes=%i)",
-    async (size) => {
-      const released = Promise.withResolvers<void>();
-      const { port, forwarded } = await startProxyWithStubs(
-        program,
-        async ({ target }) => {
-          if (target.includes("held")) await released.promise;
-          return { status: 200 };
-        },
-        { size, requestsMax: REQUESTS_MAX, longReadTimeoutMs: 600_000 },
-      );
-      const put = (key: string) => send({ port, method: "PUT", target: `/v1/kv/b/${key}` });
-      const many = (length: number, key: string) =>
-        Promise.all(Array.from({ length }, () => put(key)));
-      const held = many(REQUESTS_MAX, `held?${PATIENT}`);
-      await eventually(() => expect(forwarded).toHaveLength(REQUESTS_MAX));
+  test.each([1, 3])("is refused beyond the limit, unlike a burst (nodes=%i)", async (size) => {
+    const released = Promise.withResolvers<void>();
+    const { port, forwarded } = await startProxyWithStubs(
+      program,
+      async ({ target }) => {
+        if (target.includes("held")) await released.promise;
+        return { status: 200 };
+      },
+      { size, requestsMax: REQUESTS_MAX, longReadTimeoutMs: 600_000 },
+    );
+    const many = (length: number, request: Omit<RawRequest, "port">) =>
+      Promise.all(Array.from({ length }, () => send({ port, ...request })));
+    const statusesOf = async (...args: Parameters<typeof many>) =>
+      new Set((await many(...args)).map(({ status }) => status));
+    const put = { method: "PUT", target: `/v1/kv/b/k?${PATIENT}` };
+    const held = many(REQUESTS_MAX, { ...put, target: `/v1/kv/b/held?${PATIENT}` });
+    await eventually(() => expect(forwarded).toHaveLength(REQUESTS_MAX));
 
-      const burst = await many(2 * REQUESTS_MAX, `k?${PATIENT}`);
-      expect(new Set(burst.map(({ status }) => status))).toEqual(new Set([200]));
+    expect(await statusesOf(3 * REQUESTS_MAX, put)).toEqual(new Set([200]));
 
-      const refused = await eventually(async () => {
-        const response = await put(`k?${PATIENT}`);
-        expect(response.status).toBe(429);
-        return response;
-      });
-      const writeId = refused.headers["kv-write-id"];
-      expectProblem(refused, "overloaded", { retryAfterMs: 1_000, writeId });
-      expect(refused.headers["retry-after"]).toBe("1");
-      expect(forwarded.filter(({ headers }) => headers["kv-write-id"] === writeId)).toEqual([]);
-      for (const request of UNCOUNTED)
-        expect([request, (await send({ port, ...request })).status]).toEqual([request, 200]);
+    const refused = await eventually(async () => {
+      const response = (await many(EXCESS, put)).find(({ status }) => status === 429);
+      assert(response !== undefined, "a request is refused");
+      return response;
+    });
+    const writeId = refused.headers["kv-write-id"];
+    expectProblem(refused, "overloaded", { retryAfterMs: 1_000, writeId });
+    expect(refused.headers["retry-after"]).toBe("1");
+    expect(forwarded.filter(({ headers }) => headers["kv-write-id"] === writeId)).toEqual([]);
+    for (const request of UNCOUNTED)
+      expect([request, await statusesOf(EXCESS, request)]).toEqual([request, new Set([200])]);
 
-      released.resolve();
-      await held;
-      expect((await put(`k?${PATIENT}`)).status).toBe(200);
-    },
-  );
+    released.resolve();
+    await held;
+    expect(await statusesOf(1, put)).toEqual(new Set([200]));
+  });
+
+  test("leaves no idle connections that keep out new clients", async () => {
+    const { port } = await startProxyWithStubs(program, () => ({ status: 200 }), {
+      requestsMax: REQUESTS_MAX,
+    });
+    using sockets = new DisposableStack();
+    for (let nth = 0; nth < CONNECTIONS; nth++) {
+      const socket = sockets.adopt(connect(port, "127.0.0.1"), (it) => it.destroy());
+      socket.write("GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n");
+      // Well below the 80 s after which the proxy closes an idle connection anyway.
+      const [response] = await once(socket, "data", { signal: AbortSignal.timeout(30_000) });
+      expect(String(response)).toMatch(/^HTTP\/1.1 200/);
+    }
+  });
 });
