@@ -57,6 +57,11 @@ export class OperationLog {
   }
 
   ended(operation: EndedOperation): void {
+    this.#logIfNotable(operation);
+    operation.deadline.releasePhases();
+  }
+
+  #logIfNotable(operation: EndedOperation): void {
     const { error, durationMs } = operation;
     const failed = error !== undefined && isServerError(error);
     if (!failed && durationMs < this.#slowOperationMs) return;

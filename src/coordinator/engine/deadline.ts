@@ -15,6 +15,8 @@ export interface LoggedPhase {
 
 interface PhaseSource {
   readonly end?: string | undefined;
+  /** The same for the rounds that have shared their messages. */
+  readonly fanOutId?: symbol | undefined;
   /** Called only if the operation is logged, which is rare. */
   toLog(): LoggedPhase;
 }
@@ -51,8 +53,6 @@ export class Deadline {
   readonly #clock: Clock;
   #at: Instant;
   #phases: PhaseSource[] | undefined;
-  /** The fan-out of the last of `#phases`. */
-  #lastFanOut: object | undefined;
   #timer: Timer | undefined;
   #isCancelled = false;
   #hasPassed = false;
@@ -121,18 +121,29 @@ export class Deadline {
   }
 
   /** Of the rounds that a batch runs in one fan-out, the log shows one that has failed, or else the slowest. */
-  recordRound(round: PhaseSource, fanOut: object): void {
-    this.parent?.recordRound(round, fanOut);
+  recordRound(round: PhaseSource): void {
+    this.parent?.recordRound(round);
+    const { fanOutId } = round;
     const phases = this.#phases;
-    if (phases === undefined || fanOut !== this.#lastFanOut) this.#record(round, fanOut);
-    else if (phases.at(-1)?.end === "met") phases[phases.length - 1] = round;
+    const at = phases?.findLastIndex((phase) => phase.fanOutId === fanOutId) ?? -1;
+    if (phases === undefined || fanOutId === undefined || at < 0) this.#record(round);
+    else if (phases[at]?.end === "met") phases[at] = round;
   }
 
-  #record(phase: PhaseSource, fanOut?: object): void {
+  #record(phase: PhaseSource): void {
     if (this.#phases === undefined) this.#phases = [phase];
     else if (this.#phases.length < PHASES_MAX) this.#phases.push(phase);
-    else return;
-    this.#lastFanOut = fanOut;
+  }
+
+  /**
+   * Call this once the phases are no longer needed. A round refers to all that have shared its messages, and so to their
+   * operations' other rounds. Under a steady load, that chain would keep ever more finished operations in memory.
+   *
+   * @param heir of a longer operation, which gets copies that refer to nothing
+   */
+  releasePhases(heir?: Deadline): void {
+    if (heir !== undefined) for (const phase of this.#phases ?? []) heir.recordRound(copyOf(phase));
+    this.#phases = undefined;
   }
 
   /** The recorded phases. Rounds are ordered by their end, other phases by their start. */
@@ -195,4 +206,9 @@ export class Deadline {
       this.#subscribers?.forEach((action) => action());
     });
   }
+}
+
+function copyOf(phase: PhaseSource): PhaseSource {
+  const logged = phase.toLog();
+  return { end: phase.end, fanOutId: phase.fanOutId, toLog: () => logged };
 }

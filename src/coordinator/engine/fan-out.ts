@@ -57,6 +57,7 @@ export interface Scheduled {
 export class FanOut<I, T> implements Scheduled {
   index = -1;
   readonly phase: Phase<I, T>;
+  readonly #id = Symbol();
   readonly #outbox: Outbox<I, T>;
   readonly #modules: FanOutModules;
   readonly #scheduler: Scheduler;
@@ -339,8 +340,8 @@ export class FanOut<I, T> implements Scheduled {
 
   #finish(round: Round<I, T>, end: RoundEnd, now: Instant): void {
     const { deadline } = round;
-    round.finish(end, now - this.#begunAt);
-    deadline.recordRound(round, this);
+    round.finish(end, now - this.#begunAt, this.#id);
+    deadline.recordRound(round);
     if (end === "deadline") deadline.expire();
     this.#ended.push(round);
     if (end !== "met") this.#outcome = end;

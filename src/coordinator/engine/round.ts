@@ -85,6 +85,7 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
   /** In the order of `replicas`. */
   readonly requests: SentRequest[] = [];
   end: RoundEnd | undefined;
+  fanOutId: symbol | undefined;
   #tookMs = 0;
   #resolve: ((end: RoundEnd) => void) | undefined;
   #reject: ((error: unknown) => void) | undefined;
@@ -188,8 +189,9 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
     return now > until ? "deadline" : verdict;
   }
 
-  finish(end: RoundEnd, tookMs: number): void {
+  finish(end: RoundEnd, tookMs: number, fanOutId: symbol): void {
     this.end = end;
+    this.fanOutId = fanOutId;
     this.#tookMs = Math.round(tookMs);
   }
 

@@ -93,12 +93,11 @@ export async function runStep(
     const timeoutMs = Math.min(firstTryMs * 2 ** failures, until - clock.now());
     const span = scope.span?.child(`${step.kind} step`, { "db.namespace": bucketOfRecordKey(key) });
     const deadline = new Deadline(clock, timeoutMs, timeoutMs, span);
-    deadline.parent = scope.parent;
     const config = clusterConfig();
     try {
       const plan = planOf({ key, step, write, deadline }, scope, config);
       if (plan === undefined) {
-        endTry(deadline);
+        endTry(deadline, scope);
         return { isApplied: false };
       }
       const order = proposingOrder(replicas, plan.preferenceList);
@@ -110,10 +109,10 @@ export async function runStep(
         modules,
       );
       if (leaseWait !== undefined) await leaseWait;
-      endTry(deadline);
+      endTry(deadline, scope);
       return ended.result;
     } catch (error) {
-      endTry(deadline, error instanceof KvError ? error.code : "internal");
+      endTry(deadline, scope, error instanceof KvError ? error.code : "internal");
       if (!(error instanceof KvError) || error.retry === "no") throw error;
       // The step has waited in the proposer's queue for another transaction's lock. That does not count as a failure,
       // so only the time limit ends such retries.
@@ -130,8 +129,9 @@ export async function runStep(
   }
 }
 
-function endTry(deadline: Deadline, errorCode?: string): void {
+function endTry(deadline: Deadline, { parent }: StepScope, errorCode?: string): void {
   deadline.cancel();
+  deadline.releasePhases(parent);
   deadline.span?.end(errorCode);
 }
 
