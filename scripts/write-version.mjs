@@ -17,6 +17,7 @@ const PLACES = [
   ["docs/operate/install.md", "ready  %   "],
   ["docs/operate/monitoring.md", "ready        %   "],
   ["docs/operate/upgrade.md", "quorate:% member", "      %   -", "Release % is final"],
+  ["docs/build/property-tests.md", "quorate-%.tgz"],
   ["docs/reference/client.md", "quorate-%.tgz", "quorate-client-%.tgz"],
 ];
 const ANY_VERSION = String.raw`\d+\.\d+\.\d+(?:-[\w.-]+)?`;
