@@ -23,6 +23,8 @@ async function valuesUnder(
   await cluster.untilFinalised();
   const choices = new SeededRng(seed).bytes(3 * 30);
   const contexts = new Map<number, string | undefined>();
+  // A delete needs a context. That of the absent key supersedes nothing.
+  const unseen = (await cluster.run(cluster.node(1).get("k"))).context;
   const steps: unknown[][] = [];
   for (let at = 0; at < choices.length; at += 3) {
     const [who = 0, where = 0, what = 0] = choices.subarray(at);
@@ -33,7 +35,7 @@ async function valuesUnder(
       blind,
       blind,
       () => node.put("k", `${at}`, { context }),
-      () => node.delete("k", { context }),
+      () => node.delete("k", { context: context ?? unseen }),
       () => node.get("k"),
     ];
     const result = await cluster.run<{ context: string | undefined }>(
