@@ -10,8 +10,12 @@ import { QuorateInspector } from "./quorate-inspector.ts";
 import { quorateConnection, type Endpoint, type TestBucket } from "./quorate-connection.ts";
 
 const SIBLINGS = { blindWrites: "overwrite", siblingsMax: 32 } as const;
-/** The history must list every attempt that a failed write can have made, so the limit also applies during an outage. */
-export const RETRYING: { readonly attemptsMax: number } = {
+/**
+ * The history must list every attempt that a failed write can have made, so the limit also applies during an outage.
+ * The client's callers stand for separate processes, whose calls must overlap.
+ */
+export const RETRYING: { readonly attemptsMax: number; readonly ordered: false } = {
+  ordered: false,
   attemptsMax: limitsOf({ endpoints: [] }).attemptsMax,
 };
 const VALUE_BYTES = 100;
@@ -53,10 +57,7 @@ async function open(target: Target, { credentials, ...sizes }: QuorateOptions): 
       return client;
     });
     const retrying =
-      retries &&
-      retryingEndpoint(
-        new KvClient({ ...credentials, ...RETRYING, ordered: false, endpoints: urls }),
-      );
+      retries && retryingEndpoint(new KvClient({ ...credentials, ...RETRYING, endpoints: urls }));
     if (retrying !== undefined) clients.push(retrying.client);
     const watch = await DisruptionWatch.open(endpoints);
     const bucket = await createBucket(admin, { ...sizes, name, mode, timeoutMs });
@@ -80,7 +81,7 @@ async function open(target: Target, { credentials, ...sizes }: QuorateOptions): 
 
 /** The whole cluster, behind a client with the settings {@link RETRYING}. */
 export function retryingEndpoint(client: KvClient): Endpoint {
-  return { node: undefined, client, ...RETRYING };
+  return { node: undefined, client, attemptsMax: RETRYING.attemptsMax };
 }
 
 /** Names each endpoint after its node. @throws if none of them responds */

@@ -159,15 +159,16 @@ async function planNodes(folder: string, options: ClusterOptions): Promise<reado
     }
     // A new node that is alone first waits for this long, times 20, in case other members dial it.
     const quickStart = ids.length === 1 && { KV_PEER_RECONNECT_DELAY_MS: "5" };
-    const env: Readonly<Record<string, string>> = {
+    const env: Record<string, string> = {
       KV_SECRET: secret,
       ...quickStart,
       ...options.nodeEnv?.(id),
     };
     const hasUsers =
       nodeOptions.users ?? nodeOptions.initialUsers ?? env["KV_USERS"] ?? env["KV_INITIAL_USERS"];
+    // Not a flag, which the releases that lack it would reject.
     if (hasUsers === undefined && !isLoopback(parseAddress(client)))
-      nodeOptions.allowAnonymous ??= "true";
+      env["KV_ALLOW_ANONYMOUS"] ??= "true";
     return new ClusterNode({
       id,
       url: `${env["KV_TLS_CERT"] === undefined ? "http" : "https"}://${client}`,
