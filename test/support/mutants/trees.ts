@@ -25,6 +25,12 @@ export const TREES: Readonly<Record<string, Mutant>> = {
     replace:
       'void (this.#isComplete = this.trees.view.peers.every((it) => it.result === "verified"));',
     also: [
+      // A pass that begins before the members' fences are known would otherwise still compare the records.
+      {
+        file: "src/node/maintenance/repair/scrub",
+        find: "await this.#compareTimeSlice((await this.#repairOnlyCursor.load()) ?? START);",
+        replace: "undefined;",
+      },
       {
         file: "src/node/wiring/maintenance",
         find: "this.#networkTasks = [",
