@@ -185,9 +185,12 @@ async function endRebalance(
 ): Promise<void> {
   if (state !== "rebalance") return;
   expect(await kv(["plan", "limit", "default", "-e", urls.join()])).toMatchObject({ exitCode: 0 });
-  await expect
-    .poll(() => client.admin.cluster(`${urls[0]}`), EVENTUALLY)
-    .toMatchObject({ transfer: null, members: ["n1", "n2", "n3", "n4"].map((id) => ({ id })) });
+  // The nodes learn of its end one after the other, and the client may ask any of them next.
+  for (const url of urls) {
+    await expect
+      .poll(() => client.admin.cluster(url), EVENTUALLY)
+      .toMatchObject({ transfer: null, members: ["n1", "n2", "n3", "n4"].map((id) => ({ id })) });
+  }
 }
 
 /** Checks that n2 is not ready and names the step, and then takes that step. */
