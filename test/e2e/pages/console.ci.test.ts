@@ -53,9 +53,7 @@ describe.skipIf(!needs("chromium") || !needs("openssl"))("the console (TLS, user
     browser = await openBrowser();
     context = await browser.newContext({ ignoreHTTPSErrors: true });
     context.setDefaultTimeout(WAIT.timeout);
-    page = await context.newPage();
-    page.on("dialog", (question) => void question.accept());
-    await page.goto(urlOf("keys"));
+    await openTab();
     await logIn(tokens.ada);
     await page.getByTitle("Logged in as ada").waitFor();
   });
@@ -87,7 +85,17 @@ describe.skipIf(!needs("chromium") || !needs("openssl"))("the console (TLS, user
     await page.goto(urlOf(route));
   }
 
+  async function openTab(): Promise<void> {
+    page = await context.newPage();
+    page.on("dialog", (question) => void question.accept());
+    await open("keys");
+  }
+
+  /** In a new tab, because the question about an earlier test's draft would race with the reload. */
   async function openAs(name: keyof typeof tokens, route: string): Promise<void> {
+    await page.close();
+    await openTab();
+    await page.getByLabel("Token").waitFor();
     await page.evaluate(`sessionStorage.setItem("quorate-token", "${tokens[name]}")`);
     await open(route);
     await page.reload();
@@ -220,9 +228,7 @@ describe.skipIf(!needs("chromium") || !needs("openssl"))("the console (TLS, user
         await label.getByRole("textbox").fill(`${size}`);
       }
       await press("Save");
-      const stored = () => client.admin.bucket("narrow");
-      await expect.poll(stored, WAIT).toMatchObject({ n: 3 });
-      expect(await stored()).toMatchObject(sizes);
+      await expect.poll(() => client.admin.bucket("narrow"), WAIT).toMatchObject(sizes);
     });
 
     test.each(MODES)("after a save whose outcome was unknown (%s)", async (bucket) => {
