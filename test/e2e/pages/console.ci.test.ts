@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Browser, BrowserContext, Locator, Page } from "playwright-core";
 import { Agent, getGlobalDispatcher, setGlobalDispatcher } from "undici";
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { hashOfToken } from "../../../src/cli/users/tokens.ts";
 import { KvClient } from "../../../src/client/client.ts";
 import { accessibilityViolations, openBrowser } from "../../support/browser.ts";
@@ -228,7 +228,12 @@ describe.skipIf(!needs("chromium") || !needs("openssl"))("the console (TLS, user
         await label.getByRole("textbox").fill(`${size}`);
       }
       await press("Save");
-      await expect.poll(() => client.admin.bucket("narrow"), WAIT).toMatchObject(sizes);
+      // One response is judged, because the next could come from a node that has not caught up.
+      const stored = await vi.waitUntil(async () => {
+        const bucket = await client.admin.bucket("narrow");
+        return bucket.n === sizes.n && bucket;
+      }, WAIT);
+      expect(stored).toMatchObject(sizes);
     });
 
     test.each(MODES)("after a save whose outcome was unknown (%s)", async (bucket) => {
