@@ -7,7 +7,6 @@ const COMMANDS = {
   heap: {
     enable: "HeapProfiler.enable",
     start: "HeapProfiler.startSampling",
-    // Collects garbage first, so the profile has only the allocations that are still reachable.
     stop: "HeapProfiler.stopSampling",
   },
 } as const;
@@ -45,6 +44,8 @@ async function recorded(kind: ProfileKind, wait: () => Promise<void>): Promise<o
     await session.post(enable);
     await session.post(start);
     await wait();
+    // Stopping collects garbage too, but may only finish a collection in progress, which keeps what was allocated during it.
+    if (kind === "heap") await session.post("HeapProfiler.collectGarbage");
     const stopped: unknown = await session.post(stop);
     return (stopped as { profile: object }).profile;
   } finally {
