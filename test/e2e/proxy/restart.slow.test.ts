@@ -1,3 +1,4 @@
+import { Client } from "undici";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { ProxyLoad } from "../../support/proxy/proxy-load.ts";
@@ -78,7 +79,19 @@ describeEachProxy("a restart of the only node", (program) => {
     expect(await cluster.node("n1").stop()).toEqual(CLEAN_EXIT);
     const during = client.put("during", "during");
     // Wait for two log lines: the first put, and an attempt of the second.
-    expect((await proxy.accessLog(2)).map(({ status }) => status)).toContain("502");
+    await proxy.accessLog(2);
+    // A new connection, because HAProxy closes a reused one instead of responding.
+    const connection = new Client(proxy.url);
+    onTestFinished(() => connection.destroy());
+    const refused = await connection.request({
+      method: "PUT",
+      path: "/v1/kv/default/k",
+      body: "v",
+    });
+    expect([refused.statusCode, await refused.body.json()]).toMatchObject([
+      502,
+      { code: "gateway-unavailable" },
+    ]);
     await cluster.recoverNodes();
     await during;
     for (const key of ["before", "during"]) {
