@@ -5,11 +5,12 @@ import { parseArgs } from "node:util";
 import { messageOf } from "../../src/core/errors.ts";
 import { kvMain } from "../../test/support/build-of.ts";
 import { kvOfCommit, PREVIOUS_COMMIT } from "../../test/support/previous-release/release.ts";
-import { positive } from "../options.ts";
+import { atLeastOne, positive } from "../options.ts";
 import { numberText } from "../release/tables.ts";
 import { markdownTable } from "../report/table.ts";
 import { PROJECT } from "../../test/support/project.ts";
 import { CONDITIONS, type Condition } from "./conditions.ts";
+import { compareBuilds } from "./rounds.ts";
 import { runCondition } from "./run.ts";
 import { setUp } from "./setup.ts";
 import { failedCalls, isWorse, type Result } from "./verdict.ts";
@@ -27,10 +28,12 @@ async function main(): Promise<void> {
     options: {
       before: { type: "string", default: PREVIOUS_COMMIT },
       only: { type: "string" },
+      rounds: { type: "string", default: "6" },
       seconds: { type: "string", default: "10" },
     },
   });
   const seconds = positive("seconds", values.seconds);
+  const rounds = atLeastOne("rounds", values.rounds);
   const conditions = values.only?.split(",").map(conditionNamed) ?? CONDITIONS;
   const released = values.before === "none" ? [] : values.before.split(",").map(buildOf);
   const builds = [{ name: "this build", main: kvMain(undefined) }, ...released];
@@ -41,9 +44,7 @@ async function main(): Promise<void> {
     const rehearsals = condition.proxy === "haproxy" ? builds.toReversed() : [];
     for (const build of rehearsals)
       await run(condition, { ...build, name: `${build.name}, not counted` }, seconds);
-    const row: Result[] = [];
-    for (const build of builds) row.push(await run(condition, build, seconds));
-    rows.push(row);
+    rows.push(await compareBuilds(builds, rounds, (build) => run(condition, build, seconds)));
   }
   report(conditions, builds, rows);
 }
