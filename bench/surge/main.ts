@@ -59,11 +59,15 @@ async function main(): Promise<void> {
       factors: { type: "string", default: "0.5,1,2,4,10" },
       seconds: { type: "string", default: "12" },
       cores: { type: "string", default: "0.3" },
+      commit: { type: "string" },
+      capacity: { type: "string" },
       write: { type: "boolean", default: false },
     },
   });
   const factors = values.factors.split(",").map((one) => positive("factors", one));
   const [seconds, cores] = [positive("seconds", values.seconds), positive("cores", values.cores)];
+  const capacity =
+    values.capacity === undefined ? undefined : positive("capacity", values.capacity);
   const rows = [
     [
       "store",
@@ -80,7 +84,9 @@ async function main(): Promise<void> {
   for (const name of values.stores.split(",")) {
     const colour = COLOURS.get(name);
     if (colour === undefined) throw new Error(`--stores takes lww, strong and etcd, not '${name}'`);
-    const { health, pids, target } = await (name === "etcd" ? startEtcd() : startQuorate(name));
+    const { health, pids, target } = await (name === "etcd"
+      ? startEtcd()
+      : startQuorate(name, values.commit));
     const session = openGrowingPool(target, keyName(KEYS, 0).length);
     await saturate(session, { ...CLOSED_LOOP, seconds: SECONDS.warmUp });
     for (const pid of pids) quotas.add(pid);
@@ -89,7 +95,7 @@ async function main(): Promise<void> {
     await health();
     const points: Surge[] = [];
     for (const factor of factors) {
-      const point = await surge(session, { capacity: perSecond, factor, seconds });
+      const point = await surge(session, { capacity: capacity ?? perSecond, factor, seconds });
       points.push(point);
       rows.push([name, `${factor}×`, ...cellsOf(point), peakMemoryText(pids), await health()]);
       console.error(rows.at(-1)?.join("; "));
@@ -111,8 +117,8 @@ async function startEtcd(): Promise<Store> {
   return { target, pids: etcd.pids, health: async () => `etcd ${version}` };
 }
 
-async function startQuorate(bucket: string): Promise<Store> {
-  const nodes = await lineup.nodes();
+async function startQuorate(bucket: string, commit: string | undefined): Promise<Store> {
+  const nodes = await (commit === undefined ? lineup.nodes() : lineup.nodesAt(commit));
   const [url = "", ...otherUrls] = nodes.urls;
   await addBucket(nodes, "lww");
   await addBucket(nodes, "strong");
