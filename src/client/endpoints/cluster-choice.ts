@@ -28,12 +28,17 @@ const ABSENCE_MS = 10_000;
  *                                 │            ▲             ▲             │
  *                                 │            └─────────────│─ replaced ──┘
  *                                 └──────────────────────────┘
+ *
+ * `outnumbered` may come between `choosing` and the next state. A cluster that was chosen while most seeds were down is
+ * also replaced as soon as they respond as another.
  */
 type State =
   /** The only seed gets all calls, whatever its cluster, because it may be moved to another site on purpose. */
   | { readonly name: "unchecked" }
   /** Calls wait for the first votes of several seeds. */
   | { readonly name: "choosing" }
+  /** Calls go only to the silent seeds, which outnumber the members of the cluster that has responded. */
+  | { readonly name: "outnumbered"; readonly since: number }
   /** Calls go to the cluster that most seeds vote for, or to all seeds if there is none. Each new vote may change it. */
   | { readonly name: "voting"; readonly cluster: string | undefined }
   /** Calls go to all seeds, until a refresh finds a cluster there. */
@@ -57,6 +62,8 @@ export class ClusterChoice {
   /** Present with it, once the first choice is made. */
   #refreshes: RefreshSchedule | undefined;
   #state: State;
+  /** The cluster to which most seeds have belonged at some time. */
+  #confirmedCluster: string | undefined;
   /** A call has failed before the members were known. */
   #awaitsMembers = false;
   /** Those of the last refresh, which are not reported again while they last. */
@@ -89,6 +96,7 @@ export class ClusterChoice {
 
   /** Starts the queries that are due. Call it before each request. */
   poll(): void {
+    if (this.#state.name === "outnumbered") this.#applyVotes();
     if (this.#refreshes !== undefined) this.#refreshes.poll();
     else if (this.#state.name !== "unchecked") this.#votes.poll();
   }
@@ -122,7 +130,8 @@ export class ClusterChoice {
   }
 
   #countVotes(): void {
-    if (this.#state.name === "voting" && !this.#endpoints.isClosed) this.#applyVotes();
+    const isOpen = this.#state.name === "voting" || this.#state.name === "outnumbered";
+    if (isOpen && !this.#endpoints.isClosed) this.#applyVotes();
     if (this.#state.name !== "choosing") return;
     const { all, isQuerying, hasConfirmed } = this.#votes;
     const winner = winnerOf(all);
@@ -139,15 +148,38 @@ export class ClusterChoice {
     // The seeds may be both sites of a mirror, where a write finds the source by trying them all.
     const areSites = winner?.hasMirrors && votes.some((it) => it.hasMirrors && !agree(it, winner));
     const chosen = areSites ? undefined : winner;
-    if (this.#discovery === undefined) {
+    if (winner !== undefined && this.#isOutnumbered(winner)) this.#awaitSilentSeeds(winner);
+    else if (this.#discovery === undefined) {
       this.#state = { name: "voting", cluster: chosen && clusterOf(chosen) };
       this.#endpoints.pin(chosen?.identity);
       this.#endpoints.use(this.#endpoints.seeds.filter((seed) => this.#admit(seed, chosen)));
     } else {
       this.#startDiscovery(this.#discovery, chosen?.identity);
+      this.#confirm(votes);
+      this.#endpoints.use(this.#endpoints.seeds);
       this.poll();
     }
     this.#firstCalls.end();
+  }
+
+  /** Whether a stray node may be about to get the first calls, because the seeds' own cluster is frozen. */
+  #isOutnumbered(winner: Membership): boolean {
+    const state = this.#state;
+    const canWait =
+      state.name === "choosing" ||
+      (state.name === "outnumbered" && this.#now() - state.since < ABSENCE_MS);
+    const size = Math.max(winner.members.length, votesFor(winner, this.#votes.all));
+    return canWait && this.#votes.silent.length > size;
+  }
+
+  #awaitSilentSeeds(winner: Membership): void {
+    const { silent } = this.#votes;
+    this.#endpoints.use(silent);
+    if (this.#state.name === "outnumbered") return;
+    this.#state = { name: "outnumbered", since: this.#now() };
+    const urls = silent.map(({ url }) => url).join(", ");
+    const warning = `${urls} do not respond, and cluster ${clusterOf(winner)} has too few members to include them, so it gets no calls for up to ${ABSENCE_MS / 1_000} s; remove endpoints that no longer exist`;
+    process.emitWarning(warning, { code: "QUORATE_OTHER_CLUSTER" });
   }
 
   /** A seed that is left out is queried until it returns to the cluster. */
@@ -199,8 +231,14 @@ export class ClusterChoice {
       );
     let reports = await queryAll();
     this.#noteAbsence(reports);
-    if (this.#isReplaced(reports)) {
-      problems.push(`no node of cluster ${this.#cluster} responds; starting again from the seeds`);
+    const outvoting = this.#outvotingSeeds(reports);
+    if (outvoting.length > 0 || this.#isReplaced(reports)) {
+      const why =
+        outvoting.length > 0
+          ? `most seeds are not nodes of cluster ${this.#cluster}`
+          : `no node of cluster ${this.#cluster} responds`;
+      problems.push(`${why}; starting again from the seeds`);
+      endpoints.use(outvoting);
       this.#follow(undefined);
       discovery.clear();
       reports = await queryAll();
@@ -212,7 +250,23 @@ export class ClusterChoice {
       .filter(({ clusterId }) => known === undefined || clusterId === known);
     const winner = votes.some((vote) => clusterOf(vote) === known) ? undefined : winnerOf(votes);
     if (winner !== undefined) this.#follow(clusterOf(winner));
+    this.#confirm(reports.slice(0, endpoints.seeds.length).flatMap(({ status }) => status ?? []));
     return reports;
+  }
+
+  #confirm(seedVotes: readonly Membership[]): void {
+    const ours = seedVotes.filter((vote) => clusterOf(vote) === this.#cluster);
+    if (2 * ours.length > this.#endpoints.seeds.length) this.#confirmedCluster = this.#cluster;
+  }
+
+  /** The seeds of other clusters, if they are the majority and the chosen cluster never was. */
+  #outvotingSeeds(reports: readonly Report[]): readonly Endpoint[] {
+    const { seeds } = this.#endpoints;
+    if (this.#cluster === this.#confirmedCluster) return [];
+    const foreign = seeds.filter(
+      (_, at) => reports[at] && isOfOtherCluster(reports[at], this.#cluster),
+    );
+    return 2 * foreign.length > seeds.length ? foreign : [];
   }
 
   #noteAbsence(reports: readonly Report[]): void {

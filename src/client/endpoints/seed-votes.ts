@@ -6,6 +6,8 @@ import { PROBE_AGENT } from "./health-checks.ts";
 
 /** The interval between queries of unconfirmed seeds. It starts at `min`, and doubles. */
 const QUERY_MS = { min: 250, max: 10_000 };
+/** A query that fails sooner was refused: no node runs there. One that takes longer may have found a frozen node. */
+const SILENCE_MS = 1_000;
 
 /**
  * The cluster that each configured endpoint last said it belongs to. The queries end once all are confirmed.
@@ -20,6 +22,8 @@ export class SeedVotes {
   /** The seeds that need no further query. */
   readonly #confirmed = new Set<Endpoint>();
   readonly #querying = new Set<Endpoint>();
+  /** The seeds whose latest query was refused, or has got a response. */
+  readonly #settled = new Set<Endpoint>();
   #queriedAt = -Infinity;
   #intervalMs = QUERY_MS.min;
 
@@ -31,6 +35,11 @@ export class SeedVotes {
   /** In the order of the seeds. */
   get all(): readonly Membership[] {
     return this.#endpoints.seeds.flatMap((seed) => this.#votes.get(seed) ?? []);
+  }
+
+  /** The seeds without a vote that may have a running node. */
+  get silent(): readonly Endpoint[] {
+    return this.#endpoints.seeds.filter((it) => !this.#votes.has(it) && !this.#settled.has(it));
   }
 
   get isQuerying(): boolean {
@@ -71,8 +80,11 @@ export class SeedVotes {
   async #query(seed: Endpoint): Promise<void> {
     const headers = { ...this.#endpoints.authorization, "user-agent": PROBE_AGENT };
     this.#querying.add(seed);
+    const sentAt = now();
     const response = await probe(seed.probePool, "/v1/cluster", headers);
     this.#querying.delete(seed);
+    if (response === undefined && now() - sentAt >= SILENCE_MS) this.#settled.delete(seed);
+    else this.#settled.add(seed);
     const vote = response && membershipIn(response);
     // A node that starts on an empty disk has yet to learn its cluster's identity.
     if (vote?.identity !== undefined || vote?.isReady === true) this.#votes.set(seed, vote);

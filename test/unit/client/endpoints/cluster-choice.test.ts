@@ -1,6 +1,6 @@
 // All clusters have the same name. "stray" has one member, and the others three.
 import process from "node:process";
-import { expect, test, vi } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import type { ClientOptions } from "../../../../src/client/client.ts";
 import { problem, WRITTEN } from "../../../support/fakes/fake-node.ts";
 import { errorOf } from "../support.ts";
@@ -37,7 +37,7 @@ async function open(clusters: string[], options: Partial<ClientOptions> = {}) {
     for (let at = 0; at < 12; at++) await network.run(client.put("k", "v"));
     return [...applied].toSorted().join(" ");
   };
-  return { network, client, writers, warn };
+  return { applied, network, client, writers, warn };
 }
 
 test.each([
@@ -83,15 +83,45 @@ test("a running client leaves a replaced node until it rejoins, and follows a re
   expect(await writers()).toMatch(/^b/);
 });
 
-test("a client that first reached only the stray node moves to the others when they return", async () => {
-  const { network, writers } = await open(["stray", "a", "a"]);
-  for (const port of [2, 3]) network.stop(port);
-  await writers();
-  for (const port of [2, 3]) network.start(port);
-  await network.pass(10_000);
-  await writers();
-  await network.pass(100);
-  expect(await writers()).toMatch(/^[a\d ]+$/);
+test.each([false, true])(
+  "a client that first reached only the stray node moves to the others when they return (discoverNodes: %s)",
+  async (discoverNodes) => {
+    const { network, writers } = await open(["stray", "a", "a"], { discoverNodes });
+    for (const port of [2, 3]) network.stop(port);
+    await writers();
+    for (const port of [2, 3]) network.start(port);
+    await network.pass(10_000);
+    await writers();
+    await network.pass(100);
+    expect(await writers()).toMatch(/^[a\d ]+$/);
+  },
+);
+
+describe.each([false, true])("while most seeds hang (discoverNodes: %s)", (discoverNodes) => {
+  test("a stray node gets no write, and their cluster gets it when it responds", async () => {
+    const clusters = ["stray", "frozen", "frozen"];
+    const { applied, client, network } = await open(clusters, { discoverNodes });
+    const write = client.put("k", "v", { timeoutMs: 20_000 });
+    await network.pass(5_000);
+    clusters.fill("a", 1);
+    await network.run(write);
+    expect([...applied].join()).toMatch(/^a\d$/);
+  });
+
+  test("a cluster that has shrunk to one member gets the calls after 10 s", async () => {
+    const { applied, client, network, warn } = await open(["stray", "frozen", "frozen"], {
+      discoverNodes,
+    });
+    const [, tookMs] = await network.timed(client.put("k", "v", { timeoutMs: 30_000 }));
+    expect(tookMs).toBeGreaterThan(10_000);
+    expect([...applied]).toEqual(["stray1"]);
+    expect(warn.mock.calls[0]?.[0]).toContain("remove endpoints that no longer exist");
+  });
+
+  test("the one member of three that responds gets the calls", async () => {
+    const { client, network } = await open(["a", "frozen", "frozen"], { discoverNodes });
+    expect((await network.timed(client.put("k", "v")))[1]).toBeLessThan(2_000);
+  });
 });
 
 test("an abort ends the wait for the first responses", async () => {
