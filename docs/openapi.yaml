@@ -4125,8 +4125,9 @@ components:
         bucket: { description: Of a job that exists once for each mirror., type: string }
         purpose: { type: string }
         state:
-          description: An `idle` job waits for `nextRunAtMs`, or else for work.
-          enum: [running, idle, stopped, disabled]
+          description: An `idle` job waits for `nextRunAtMs`, or else for work. A `blocked` one has work that it cannot begin.
+          enum: [running, idle, blocked, stopped, disabled]
+        waitsFor: { description: What a `blocked` job waits for., type: string }
         runs: { type: integer, format: int64, minimum: 0 }
         failures: { description: The runs in which something failed., type: integer, minimum: 0 }
         consecutiveFailures: { type: integer, minimum: 0 }

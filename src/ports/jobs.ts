@@ -63,8 +63,11 @@ export interface JobId {
   readonly bucket?: string | undefined;
 }
 
-/** `idle`: it waits for `nextRunAtMs`, or else for work. `stopped`: it has nothing more to do in this process. */
-export type JobState = "running" | "idle" | "stopped" | "disabled";
+/**
+ * `idle`: it waits for `nextRunAtMs`, or else for work. `blocked`: it has work that it cannot begin. `stopped`: it has
+ * nothing more to do in this process.
+ */
+export type JobState = "running" | "idle" | "blocked" | "stopped" | "disabled";
 
 export interface JobError {
   readonly atMs: number;
@@ -76,6 +79,8 @@ export interface JobError {
 export interface JobStatus extends JobId {
   readonly purpose: string;
   readonly state: JobState;
+  /** In the state `blocked`: what it waits for. Never a key, value or secret. */
+  readonly waitsFor?: string | undefined;
   readonly runs: number;
   /** The runs in which something failed. */
   readonly failures: number;

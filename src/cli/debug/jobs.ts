@@ -19,7 +19,7 @@ export function jobReportOf({ node, nowMs, jobs }: DebugState): JobReport | unde
   return nowMs === undefined || jobs === undefined ? undefined : { node, nowMs, jobs };
 }
 
-/** Prints a row for each job, and then the last errors, which are too long for a column. */
+/** Prints a row for each job, and then what blocks them and their last errors, which are too long for a column. */
 export async function printJobs(output: Output, reports: readonly JobReport[]): Promise<void> {
   const all = reports.flatMap(({ node, nowMs, jobs }) => jobs.map((job) => ({ node, job, nowMs })));
   if (all.length === 0) return;
@@ -28,10 +28,13 @@ export async function printJobs(output: Output, reports: readonly JobReport[]): 
     all.map(({ node, job, nowMs }) => [node, ...cellsOf(job, nowMs)]),
   );
   for (const { node, job, nowMs } of all) {
+    const subject = `${node} ${nameOf(job)} (${job.purpose})`;
+    if (job.waitsFor !== undefined)
+      await output.data(`\n${escapeInline(subject)} waits for:\n  ${escapeInline(job.waitsFor)}\n`);
     if (job.lastError === undefined) continue;
     const { atMs, message } = job.lastError;
     const since = job.consecutiveFailures === 0 ? ", and has succeeded since" : "";
-    const heading = `${node} ${nameOf(job)} (${job.purpose}) failed ${ago(atMs, nowMs)}${since}`;
+    const heading = `${subject} failed ${ago(atMs, nowMs)}${since}`;
     const at = new Date(atMs).toISOString();
     await output.data(`\n${escapeInline(heading)}:\n  ${escapeInline(`${at} ${message}`)}\n`);
   }

@@ -28,6 +28,7 @@ export class JobRecord {
   readonly #id: JobId;
   readonly #clock: Clock;
   readonly #telemetry: JobModules["telemetry"];
+  readonly #waitsFor: (() => string | undefined) | undefined;
   #isRunning = false;
   #ended: "stopped" | "disabled" | undefined;
   #runs = 0;
@@ -42,7 +43,9 @@ export class JobRecord {
   #nextRunAtMs = Infinity;
   #lastError: JobError | undefined;
 
-  constructor(id: JobId, { clock, telemetry }: JobModules) {
+  /** @param waitsFor returns what keeps the job from beginning its work, if anything does */
+  constructor(id: JobId, { clock, telemetry }: JobModules, waitsFor?: () => string | undefined) {
+    this.#waitsFor = waitsFor;
     this.#id = { name: id.name, bucket: id.bucket };
     this.#clock = clock;
     this.#telemetry = telemetry;
@@ -53,12 +56,15 @@ export class JobRecord {
 
   get status(): JobStatus {
     const startedAtMs = this.#startedAtMs;
-    const state: JobState = this.#isRunning ? "running" : (this.#ended ?? "idle");
+    const waitsFor = this.#ended === undefined ? this.#waitsFor?.() : undefined;
+    const activity = this.#isRunning ? "running" : (this.#ended ?? "idle");
+    const state: JobState = waitsFor === undefined ? activity : "blocked";
     const isScheduled = state === "idle" && this.#nextRunAtMs < Infinity;
     return {
       ...this.#id,
       purpose: JOBS[this.#id.name],
       state,
+      waitsFor,
       runs: this.#runs,
       failures: this.#failures,
       consecutiveFailures: this.#consecutiveFailures,
@@ -97,7 +103,8 @@ export class JobRecord {
   ended(): void {
     this.#isRunning = false;
     this.#durationMs = Math.round(this.#clock.now() - this.#startedAt);
-    if (!this.#hasRunFailed) this.#consecutiveFailures = 0;
+    // A blocked run has done nothing, so it shows no recovery.
+    if (!this.#hasRunFailed && this.#waitsFor?.() === undefined) this.#consecutiveFailures = 0;
   }
 
   /** A bucket's job leaves the list, which would otherwise grow with every mirror that has ever existed. */

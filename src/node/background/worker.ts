@@ -21,6 +21,8 @@ export interface Job {
   readonly onError?: (error: unknown) => void;
   /** The worker is stopped from the start. */
   readonly isDisabled?: boolean;
+  /** Only for operators: what keeps the job from beginning its work, if anything does. */
+  readonly waitsFor?: (() => string | undefined) | undefined;
   /** While this is true, a run that is due waits, and one in progress stays in its next pause. */
   readonly isHeld?: (() => boolean) | undefined;
 }
@@ -44,7 +46,7 @@ export class Worker {
     const { bucket, name } = job;
     this.clock = modules.clock;
     this.#job = job;
-    this.#record = name && new JobRecord({ name, bucket }, modules);
+    this.#record = name && new JobRecord({ name, bucket }, modules, job.waitsFor);
     this.#isStopped = job.isDisabled === true;
     if (this.#isStopped) this.#record?.stopped("disabled");
   }

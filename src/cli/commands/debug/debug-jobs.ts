@@ -31,7 +31,7 @@ export function addDebugJobs(group: KvCommand, shell: Shell): void {
         "failures since the node started. A failed job is retried automatically. Exit code 0: every endpoint " +
         "responded, even if jobs have failed. 9: some did not. 8: none did.",
     )
-    .option("--failed", "list only the jobs that have failed")
+    .option("--failed", "list only the jobs that have failed or are blocked")
     .option("--timeout <MS>", "timeout for each request", wholeNumber, 10_000)
     .examples("kv debug jobs -e 127.0.0.1:7081", "kv debug jobs --failed -o json")
     .run(async (output, _flags: unknown, self: Command) => {
@@ -68,5 +68,8 @@ export function addDebugJobs(group: KvCommand, shell: Shell): void {
 }
 
 function onlyFailed(report: JobReport): JobReport {
-  return { ...report, jobs: report.jobs.filter(({ failures }) => failures > 0) };
+  return {
+    ...report,
+    jobs: report.jobs.filter(({ failures, state }) => failures > 0 || state === "blocked"),
+  };
 }

@@ -11,7 +11,7 @@ import {
   type Copy,
 } from "../../../core/resync/sources.ts";
 import type { Instant } from "../../../ports/clock.ts";
-import type { CopyView } from "../../../ports/node-view.ts";
+import type { CopyView, ResyncView } from "../../../ports/node-view.ts";
 import { StorageError } from "../../../ports/storage.ts";
 import { JobFailure } from "../../background/job-record.ts";
 import { SerialQueue } from "../../background/serial-queue.ts";
@@ -72,6 +72,8 @@ export type CopierModules = PageCopierModules &
     readonly histories: Pick<HistoryCopier, "copy">;
     readonly history: Pick<HistoryCopierModules["history"], "noteGap">;
     readonly isOnProbation?: () => boolean;
+    /** The peers without which the probation cannot end. */
+    readonly awaitedOnProbation?: () => ResyncView["awaited"];
     readonly isResponding: (peer: NodeId) => boolean;
     /** The peer reports that it is out of sync. */
     readonly isResyncing: (peer: NodeId) => boolean;
@@ -140,7 +142,14 @@ export class Copier extends Worker {
 
   constructor(options: CopierOptions, modules: CopierModules) {
     const name = modules.missingPartitions.areInbound ? "inbound-transfer" : "resync";
-    super(modules, { name, run: () => this.#run().finally(() => (this.#progress = undefined)) });
+    super(modules, {
+      name,
+      run: () => this.#run().finally(() => (this.#progress = undefined)),
+      waitsFor: () => {
+        const awaited = modules.awaitedOnProbation?.() ?? [];
+        return awaited.map(({ node, what }) => `${node} (${what})`).join(", ") || undefined;
+      },
+    });
     this.#options = options;
     this.#modules = modules;
     this.#pages = new PageCopier(options, modules, this);

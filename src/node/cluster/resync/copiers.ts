@@ -43,6 +43,7 @@ export class Copiers {
     this.#resyncCopier = new Copier(options, {
       ...shared,
       missingPartitions: resync.missingPartitions,
+      awaitedOnProbation: () => resync.probation.awaited,
       onCopied: async ({ isLossAccepted }) => {
         telemetry.log.info({}, "resync complete: the data directory is in sync");
         // After `--accept-data-loss`, the peers' GC watermark is not adopted. It would claim that every older key that

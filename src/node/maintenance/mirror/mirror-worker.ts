@@ -131,7 +131,14 @@ export class MirrorWorker {
         return RETRY_MS;
       }
     };
-    const loop = new Worker(this.#modules, { name: `mirror-${task}`, bucket: this.#bucket, run });
+    const waitsFor = (): string | undefined => {
+      const local = current();
+      return task === "pull" && this.#failures.has("poll") && local && isReceiving(local)
+        ? `a successful poll of the other site; kv mirror status ${this.#bucket} has the cause`
+        : undefined;
+    };
+    const job = { name: `mirror-${task}`, bucket: this.#bucket, run, waitsFor } as const;
+    const loop = new Worker(this.#modules, job);
     return loop;
   }
 

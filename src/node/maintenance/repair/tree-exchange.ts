@@ -265,9 +265,12 @@ export class TreeExchange extends Worker {
     for (const [i, id] of peers.entries()) {
       const begunAtMs = clock.wallMs();
       const result = await this.#exchange(id, begunAtMs);
-      const verifiedAtMs =
-        result === "verified" ? begunAtMs : this.#lastResults.get(id)?.verifiedAtMs;
+      const last = this.#lastResults.get(id);
+      const verifiedAtMs = result === "verified" ? begunAtMs : last?.verifiedAtMs;
       if (result === "verified") this.#peersAhead.delete(id);
+      // One miss is routine, as when the nodes start. So are all during a rebalance, whose partitions are left out.
+      else if (last !== undefined && last.result !== "verified" && !this.#awaitsRebalance)
+        this.noteFailure(new JobFailure(`could not compare all trees with ${id} (${result})`));
       this.#lastResults.set(id, { id, result, verifiedAtMs });
       this.#progress.done = PARTITION_COUNT * (i + 1);
       this.#catchUpKeys = 0;

@@ -48,6 +48,15 @@ test("kv debug jobs lists each job, and then the last errors", async () => {
   expect(String(stdout)).toMatch(/^n1 mirror-pull\/carts \(.*\) failed .* ago:\n.*Z no route$/m);
 });
 
+test("kv debug jobs --failed lists a blocked job, and what it waits for", async () => {
+  const modules = { clock: systemClock, telemetry: new RecordingTelemetry() };
+  new JobRecord({ name: "resync" }, modules, () => "n3").scheduled(Infinity);
+  const { address } = await startApi({ telemetry: modules.telemetry });
+  const { stdout } = await kv(["debug", "jobs", "--failed", "-e", `127.0.0.1:${address.port}`]);
+  expect(String(stdout)).toMatch(/^n1 +resync +blocked +0 /m);
+  expect(String(stdout)).toMatch(/^n1 resync \(.*\) waits for:\n +n3$/m);
+});
+
 test("kv debug jobs names a node of 0.11.0, but fails only for one that does not respond", async () => {
   const endpoint = await startNode();
   const old = await asPreviousRelease(endpoint);

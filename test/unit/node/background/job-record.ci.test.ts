@@ -5,7 +5,9 @@ import { Worker, type Job } from "../../../../src/node/background/worker.ts";
 import type { JobStatus } from "../../../../src/ports/jobs.ts";
 import { StorageError } from "../../../../src/ports/storage.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { SimulatedDisk } from "../../../../src/simulation/adapters/simulated-disk.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
+import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { drain, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 /** The job runs at once and then every 100 ms. A run takes 10 ms, and ends with `act`. */
@@ -63,6 +65,17 @@ test.each<[string, (worker: Worker) => void]>([
   expect(telemetry.count("jobFailures", "scrub")).toBe(2);
 });
 
+test("a blocked job says what it waits for, and its runs show no recovery", async () => {
+  let obstacle: string | undefined = "n3";
+  const { status, time, worker } = startJob(() => {}, { waitsFor: () => obstacle });
+  worker.noteFailure(FAILURE);
+  await time.advance(500);
+  expect(status()).toMatchObject({ state: "blocked", waitsFor: "n3", consecutiveFailures: 1 });
+  obstacle = undefined;
+  await time.advance(100);
+  expect(status()).toMatchObject({ state: "idle", waitsFor: undefined, consecutiveFailures: 0 });
+});
+
 test("a job is idle while it waits for its retry", async () => {
   const fail = (): never => {
     throw FAILURE;
@@ -106,4 +119,36 @@ test("no job of a healthy member fails, and one that handles its own errors repo
   expect(statusOf(telemetry, "disk-space")?.lastError?.message).toMatch(
     /^storage \(io\): injected/,
   );
+});
+
+test("jobs that cannot work without a dead member say so, until it returns", async () => {
+  const cluster = await VirtualCluster.open({ options: { antiEntropyKeysPerSecond: 1_000 } });
+  const [n2, n3] = [cluster.node(2), cluster.node(3)];
+  await cluster.run(n2.put("k", "v"));
+  await cluster.time.advance(3_000);
+  for (const node of [n2, n3]) node.kill();
+  n2.disk = new SimulatedDisk();
+  await cluster.run(n2.start());
+  await cluster.time.advance(60_000);
+  const jobs = () => ["resync", "tree-exchange"].map((name) => statusOf(n2.telemetry, name));
+  expect(jobs()).toMatchObject([
+    { state: "blocked", waitsFor: "n3 (a copy of its partitions: unreachable)" },
+    { lastError: { message: "could not compare all trees with n3 (unreachable)" } },
+  ]);
+  await cluster.run(n3.start());
+  await cluster.untilInSync();
+  await cluster.time.advance(120_000);
+  const recovered = { state: "idle", consecutiveFailures: 0 };
+  expect(jobs()).toMatchObject([recovered, recovered]);
+});
+
+test("mirror-pull is blocked while the source is down", async () => {
+  const sites = await TwoSites.open();
+  await sites.mirror();
+  const states = () =>
+    sites.b.nodes.map(({ telemetry }) => statusOf(telemetry, "mirror-pull")?.state);
+  expect(states()).not.toContain("blocked");
+  for (const node of sites.a.nodes) node.kill();
+  await sites.time.advance(20_000);
+  expect(states()).toContain("blocked");
 });
