@@ -26,6 +26,8 @@ interface Counter {
 
 interface Gauge {
   set(value: number): void;
+  /** For a gauge that several parts keep. */
+  add(amount: number): void;
 }
 
 interface Histogram {

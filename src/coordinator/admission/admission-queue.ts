@@ -62,11 +62,14 @@ export class AdmissionQueue {
         claim,
         `too many ${what} are queued on this node (limit ${WAITING_MAX}); retry later`,
       );
+    const queued = this.#modules.telemetry.metrics.queuedRequests.with();
     this.#waiting.add(user, 1);
+    queued.add(1);
     const isAdmitted = await waitInQueue(this.#modules.clock, until, (onEnd) =>
       this.#budget.wait(size, () => onEnd(true), user),
     );
     this.#waiting.add(user, -1);
+    queued.add(-1);
     if (!isAdmitted)
       throw this.#refusal(
         claim,

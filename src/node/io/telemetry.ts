@@ -245,6 +245,7 @@ function gaugeFamily(
     publishers.push(() => child.set(current + ofWorkers));
     return {
       set: (value: number) => (current = value),
+      add: (amount: number) => void (current += amount),
       values: () => [current],
       merge: ([amount = 0]: readonly number[]) => void (ofWorkers += amount),
     };

@@ -105,6 +105,8 @@ export class LoadShedder {
   #present = 0;
   /** Since the last update. */
   #wasUsed = false;
+  /** The lanes' part of `kv_queued_requests`, which also counts the waits for memory budgets. */
+  #reportedQueued = 0;
 
   constructor(options: SheddingOptions, modules: LoadShedderModules) {
     this.#options = options;
@@ -301,7 +303,9 @@ export class LoadShedder {
     }
     this.#connections.shedQueuedBefore(hasWaitingFailed ? now : now - requestTimeoutMaxMs);
     this.#connections.update(isSaturated, now);
-    telemetry.metrics.queuedRequests.with().set(lanes.reduce((sum, one) => sum + one.queued, 0));
+    const queued = lanes.reduce((sum, one) => sum + one.queued, 0);
+    telemetry.metrics.queuedRequests.with().add(queued - this.#reportedQueued);
+    this.#reportedQueued = queued;
     if (this.#connections.queued > 0) this.#endTurnSoon();
     // An idle node has no timer.
     const isUsed = this.#wasUsed || this.#present + this.#connections.queued > 0;

@@ -156,6 +156,8 @@ export class ClientBytes {
   ): Promise<void> {
     const until = this.#clock.now() + Math.min(timeoutMs ?? Infinity, this.#timeoutMsMax);
     let hasClosed = false;
+    const queued = this.#telemetry.metrics.queuedRequests.with();
+    queued.add(1);
     const isAdmitted = await waitInQueue(this.#clock, until, (onEnd) => {
       const leave = this.#reservations.wait(bytes, () => onEnd(true), user);
       request.once("close", () => {
@@ -165,6 +167,7 @@ export class ClientBytes {
       });
       return leave;
     });
+    queued.add(-1);
     if (isAdmitted) return;
     throw hasClosed
       ? new KvError("request-invalid", "the client disconnected before its body was read")

@@ -163,6 +163,7 @@ describe("a batch (N=3 R=W=2)", () => {
       const items = [...named("k", 8).map(get), large("k")];
       const refusal = failureOf(node.operations.batch({ items, timeoutMs: undefined, queuedMs }));
       await time.advance(15_000);
+      expect(node.telemetry.gauge("queuedRequests")).toBe(1);
       for (const key of ["a", "b"])
         blockers.push(failureOf(node.put(key, "x".repeat(2 ** 20), { timeoutMs: 30_000 })));
 
