@@ -25,6 +25,8 @@ export interface Replicas {
   whileSuspect(node: NodeId, onCheck: () => void): () => void;
   /** Whether the failure detector has found the node silent, even to heartbeats, since then. False for this node. */
   wasSilentSince(node: NodeId, since: Instant): boolean;
+  /** For how long this process has not run since then, in its latest stall. */
+  stalledMsSince(since: Instant): number;
   /** Whether `suspect` is silent while `witness` responds quickly, so that the fault is not a general slowdown. */
   witnessesSilence(witness: NodeId, suspect: NodeId): boolean;
   /** Whether the node can act as a sequencer: it has reported neither a shutdown nor a full disk. */

@@ -120,16 +120,23 @@ function slowReplicasOf(
     return silent.length === 0 && peers.isCongested(replica) ? [replica] : silent;
   };
   const totalsMs = new Map<NodeId, number>();
-  for (const { ms, replicas = {}, waitsFor } of deadline.phases()) {
+  for (const { end, ms, replicas = {}, waitsFor } of deadline.phases()) {
     for (const [replica, response] of Object.entries(replicas) as [NodeId, number | string][]) {
       // A number is a response time. `silent`: no response by the end of the round. Any other text is a failure, and
-      // its time is known only for a sequencer, which is its round's only recipient.
-      const waitedMs = response === "silent" || waitsFor !== undefined ? ms : response;
+      // its time is known only for a sequencer, which is its round's only recipient, or if it has ended the round.
+      const hasEndedRound =
+        typeof response === "string" && end === "unreachable" && wasSilent(replica);
+      const waitedMs =
+        response === "silent" || waitsFor !== undefined || hasEndedRound ? ms : response;
       if (typeof waitedMs !== "number" || waitedMs < WAIT_SHARE_MIN * durationMs) continue;
       for (const node of culpritsOf(replica, waitsFor))
         totalsMs.set(node, (totalsMs.get(node) ?? 0) + waitedMs);
     }
   }
+  // While this process was stalled, a response may have been waiting to be read.
+  const stalledMs = peers.stalledMsSince(deadline.begunAt);
+  for (const [node, totalMs] of totalsMs) totalsMs.set(node, totalMs - stalledMs);
+  totalsMs.set(peers.self, Math.max(0, totalsMs.get(peers.self) ?? 0) + stalledMs);
   const slow = [...totalsMs].filter(([, totalMs]) => totalMs >= SLOW_REPLICA_SHARE * durationMs);
   return slow.map(([node]) => node).toSorted();
 }

@@ -101,12 +101,11 @@ export async function queryGroups(query: GroupQuery, modules: QueryModules): Pro
 
 async function runTogether(
   items: readonly Item[],
-  { at, span }: Deadline,
+  page: Deadline,
   { clock, engine, hedging }: QueryModules,
 ): Promise<readonly GroupRound[]> {
-  // A page has many rounds. With their own deadline, they stay out of its line in the log.
-  const leftMs = at - clock.now();
-  const deadline = new Deadline(clock, leftMs, leftMs, span);
+  const leftMs = page.at - clock.now();
+  const deadline = new Deadline(clock, leftMs, leftMs, page.span);
   // One client waits for all of the rounds.
   deadline.batch = items;
   const rounds = items.map((item): GroupRound => {
@@ -121,6 +120,7 @@ async function runTogether(
     return rounds;
   } finally {
     deadline.cancel();
+    deadline.releasePhases(page);
   }
 }
 

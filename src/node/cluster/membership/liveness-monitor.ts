@@ -9,7 +9,7 @@ import {
 import { LATE_PEER, SILENT_PEER } from "../../../core/membership/failure-detector.ts";
 import type { HeartbeatResponse } from "../../../core/messages/heartbeat.ts";
 import type { BacklogModules } from "../../../ports/base-modules.ts";
-import type { Timer } from "../../../ports/clock.ts";
+import type { Instant, Timer } from "../../../ports/clock.ts";
 import type { MemberState } from "../../../ports/node-view.ts";
 import type { PeerTableModules } from "./known-member.ts";
 import type { WatchedTransport } from "./watched-transport.ts";
@@ -32,6 +32,11 @@ interface LivenessMonitorModules extends PeerTableModules, BacklogModules {
   readonly transport: Pick<WatchedTransport, "peerState">;
 }
 
+interface Stall {
+  readonly from: Instant;
+  readonly to: Instant;
+}
+
 /** Only a check marks a peer as silent, so the interval between checks adds to the time to detect a failure. */
 const CHECKS_PER_HEARTBEAT = 4;
 
@@ -52,6 +57,9 @@ export class LivenessMonitor {
   readonly #options: LivenessMonitorOptions;
   readonly #modules: LivenessMonitorModules;
   #timer: Timer | undefined;
+  /** When the next check is due, and when the last one that was late was due and ran. */
+  #dueAt: Instant = Infinity;
+  #lastStall: Stall = { from: -Infinity, to: -Infinity };
 
   constructor(options: LivenessMonitorOptions, modules: LivenessMonitorModules) {
     this.#options = options;
@@ -64,6 +72,13 @@ export class LivenessMonitor {
 
   close(): void {
     this.#timer?.cancel();
+    this.#dueAt = Infinity;
+  }
+
+  /** See `Replicas.stalledMsSince`. Responses that arrived during a stall may be read before the overdue check runs. */
+  stalledMsSince(since: Instant): number {
+    const stalls = [this.#lastStall, { from: this.#dueAt, to: this.#modules.clock.now() }];
+    return Math.max(0, ...stalls.map(({ from, to }) => to - Math.max(from, since)));
   }
 
   liveness(peer: NodeId): Liveness {
@@ -132,11 +147,14 @@ export class LivenessMonitor {
     const { heartbeatEveryMs } = this.#options;
     const activeIntervalMs = heartbeatEveryMs / CHECKS_PER_HEARTBEAT;
     const intervalMs = isIdle() ? heartbeatEveryMs : activeIntervalMs;
-    const dueAt = clock.now() + intervalMs;
+    this.#dueAt = clock.now() + intervalMs;
     this.#timer = clock.after(intervalMs, () => {
-      const lateMs = clock.now() - dueAt;
+      const stall = { from: this.#dueAt, to: clock.now() };
+      const lateMs = stall.to - stall.from;
       // A timer that is late by more than one short interval means that this process was stalled.
-      this.#check(lateMs > activeIntervalMs ? lateMs : 0);
+      const wasStalled = lateMs > activeIntervalMs;
+      if (wasStalled) this.#lastStall = stall;
+      this.#check(wasStalled ? lateMs : 0);
       this.#scheduleCheck();
     });
   }

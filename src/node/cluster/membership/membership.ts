@@ -199,6 +199,10 @@ export class Membership {
     return (this.#members.get(peer)?.silentAt ?? -Infinity) >= since;
   }
 
+  stalledMsSince(since: number): number {
+    return this.#monitor.stalledMsSince(since);
+  }
+
   /** See `Replicas.witnessesSilence`. */
   witnessesSilence(witness: NodeId, suspect: NodeId): boolean {
     const since = this.#members.get(suspect)?.detector.silentSince;

@@ -78,6 +78,10 @@ export class MemberReplicas implements Replicas {
     return this.#modules.membership.wasSilentSince(node, since);
   }
 
+  stalledMsSince(since: Instant): number {
+    return this.#modules.membership.stalledMsSince(since);
+  }
+
   witnessesSilence(witness: NodeId, suspect: NodeId): boolean {
     return this.#modules.membership.witnessesSilence(witness, suspect);
   }

@@ -67,3 +67,45 @@ describe.each([
     expect(await blamedBy(c1)).toEqual(["n1"]);
   });
 });
+
+describe("a slow request in an lww bucket", () => {
+  async function open() {
+    const cluster = await VirtualCluster.open();
+    const [n1, n3] = [cluster.node(1), cluster.node(3)];
+    await cluster.run(n1.put("k", "v"));
+    await cluster.time.advance(3_000);
+    const blamed = (): unknown =>
+      n1.telemetry.lines.find(({ fields }) => fields["requestId"] === requestId)?.fields[
+        "slowReplicas"
+      ];
+    return { cluster, n1, n3, blamed };
+  }
+
+  test("names the replica that delays a listing", async () => {
+    const { cluster, n1, n3, blamed } = await open();
+    cluster.deliveryPolicy = ({ from }) => [from === n3.id ? DELAY_MS : LATENCY_MS];
+    await cluster.run(n1.list({ r: 3, requestId }));
+    expect(blamed()).toEqual(["n3"]);
+  });
+
+  test("names the frozen replica whose lost connection fails a write", async () => {
+    const { cluster, n1, n3, blamed } = await open();
+    cluster.silence([n3]);
+    const failure = cluster.errorOf(n1.put("k", "v", { w: 3, requestId }));
+    cluster.time.after(DELAY_MS, () => n3.kill());
+    await failure;
+    expect(blamed()).toEqual(["n3"]);
+  });
+
+  test("names the coordinator if that was stalled while a response waited", async () => {
+    const { cluster, n1, n3, blamed } = await open();
+    n3.disk.pause = (work) => (work === "sync" ? sleep(n3.clock, 100) : Promise.resolve());
+    const write = n1.put("k", "v", { w: 3, requestId });
+    await cluster.time.advance(50);
+    n1.clock.pause();
+    await cluster.time.advance(DELAY_MS);
+    n1.clock.resume();
+    await cluster.run(write);
+    expect(blamed()).toEqual(["n1"]);
+  });
+});

@@ -82,6 +82,7 @@ test("the replica that creates a version stores it locally first, so it has a co
             isDistant: () => false,
             whileSuspect: () => () => {},
             wasSilentSince: () => false,
+            stalledMsSince: () => 0,
             witnessesSilence: () => false,
             cost: () => 0,
           },

@@ -191,6 +191,7 @@ class ProposerFixture implements Replicas {
   isPrompt = (): boolean => true;
   whileSuspect = () => (): void => {};
   wasSilentSince = (): boolean => false;
+  stalledMsSince = (): number => 0;
   witnessesSilence = (): boolean => false;
   isCongested = (): boolean => false;
   isDistant = (): boolean => false;
