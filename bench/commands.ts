@@ -59,7 +59,7 @@ export const COMMANDS: readonly BenchCommand[] = [
   {
     name: "conditions",
     summary: "failures, throughput and p99 under ordinary conditions, beside a released build",
-    options: ["--before COMMIT,…|none", "--only CONDITION,…", "--seconds 10"],
+    options: ["--before COMMIT,…|none", "--only CONDITION,…", "--rounds 6", "--seconds 10"],
     nodeFlags: ["--max-semi-space-size=32"],
   },
   {
@@ -103,6 +103,8 @@ export const COMMANDS: readonly BenchCommand[] = [
       "--factors 0.5,1,2,4,10",
       "--seconds 12",
       "--cores 0.3",
+      "--commit COMMIT",
+      "--capacity PER_SECOND",
       "--write",
     ],
   },
