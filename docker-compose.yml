@@ -34,7 +34,7 @@ x-node: &node
         ${KV_PEER_LISTEN:+; unset KV_PEER_LISTEN, which only docker-compose.yml may set}\
         ${KV_DATA:+; unset KV_DATA, which only docker-compose.yml may set}"
   logging: *shipped-logging
-  image: quorate:0.12.0
+  image: quorate:0.13.0
   pull_policy: never # kv1 builds it, and no registry has it
   command: ["serve"]
   expose:

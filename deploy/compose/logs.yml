@@ -83,7 +83,7 @@ services:
     extends: { file: base.yml, service: hardened-with-tmp }
     profiles: ["logs"]
     build: ../logs
-    image: quorate-log-shipper:0.12.0
+    image: quorate-log-shipper:0.13.0
     pull_policy: never
     command: ["rsyslogd", "-n", "-iNONE", "-f", "/etc/quorate-logs/rsyslog.conf"]
     environment:

@@ -166,7 +166,7 @@ spec:
             requests:
               cpu: "1"
               memory: 512Mi
-          image: "quorate:0.12.0"
+          image: "quorate:0.13.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -221,7 +221,7 @@ spec:
             requests:
               cpu: "1"
               memory: 1Gi
-          image: "quorate:0.12.0"
+          image: "quorate:0.13.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -1,2 +1,2 @@
 /** The version of this build. `npm version` sets it. */
-export const VERSION = "0.12.0";
+export const VERSION = "0.13.0";
