@@ -60,6 +60,9 @@ paths:
       tags: [keys]
       summary: List a page of a bucket's keys, in byte order
       description: |
+        A listing needs a parameter other than `r` and `timeout`, such as `limit` or an empty `prefix`. Without one, it
+        is refused as a read of the empty key.
+
         A complete listing returns exactly once each key that had a value throughout, and no key whose delete was
         acknowledged before the listing began. Keys that are written or deleted during the listing may or may not
         appear. A page can have fewer keys than `limit`, or none, and still have a cursor.

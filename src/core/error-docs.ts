@@ -25,7 +25,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "key-invalid": {
     title: "The key is invalid",
-    doc: "A key has 1 to 1,024 bytes. On `/v1/kv` it is percent-encoded. A key with a NUL byte or a path segment `.` or `..` must be sent as base64url on `/v1/kv64`, because proxies and URL libraries rewrite those.",
+    doc: "A key has 1 to 1,024 bytes. On `/v1/kv` it is percent-encoded. A key with a NUL byte or a path segment `.` or `..` must be sent as base64url on `/v1/kv64`, because proxies and URL libraries rewrite those. To list a bucket, add a parameter such as `?prefix=`.",
   },
   "parameter-invalid": {
     title: "A query parameter is unknown or out of range",

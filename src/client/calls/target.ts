@@ -42,7 +42,6 @@ export function listTargetOf(options: ListOptions): string {
       ? pageLimit
       : Math.min(options.limit, pageLimit ?? LIST_ENTRIES_MAX);
   const texts = {
-    prefix: percentText(keyBytes(prefix)),
     start: percentText(keyBytes(start)),
     // Omitting an empty end would list everything instead of nothing.
     end: end === undefined ? "" : percentText(parseKey(keyBytes(end))),
@@ -55,14 +54,15 @@ export function listTargetOf(options: ListOptions): string {
     (name) => options[name] === true,
   );
   const parameters = [
+    // An empty prefix is sent too, because it tells a listing from a read of the empty key.
+    ["prefix", percentText(keyBytes(prefix))],
     ...Object.entries(texts).filter(([, text]) => text !== ""),
     // An empty delimiter is sent too, so that the node rejects it.
     ...(delimiter === undefined ? [] : [["delimiter", percentText(keyBytes(delimiter))]]),
     ...flags.map((name) => [name, ""]),
   ];
-  const path = `/v1/kv/${parseBucketName(bucket)}/`;
-  const text = parameters.map((parameter) => parameter.join("=")).join("&");
-  return text === "" ? path : `${path}?${text}`;
+  const query = parameters.map((parameter) => parameter.join("=")).join("&");
+  return `/v1/kv/${parseBucketName(bucket)}/?${query}`;
 }
 
 export function percentText(bytes: Uint8Array): string {

@@ -50,7 +50,7 @@ const STEPS = [
   ["GET /v1/kv/s/k", "", 200, "42"],
   ["GET /v1/kv/s/k?wait", "", 200, "42"],
   ["HEAD /v1/kv/s/k", "", 200, ""],
-  ["GET /v1/kv/s/", "", 200, '"key":"k"'],
+  ["GET /v1/kv/s/?prefix=", "", 200, '"key":"k"'],
   ["POST /v1/batch", GET_K, 207, '"status":404'],
   ["DELETE /v1/kv/s/k", "", 204, ""],
   ["GET /v1/kv/s/k", "", 404, "key-not-found"],

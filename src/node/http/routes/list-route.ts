@@ -3,6 +3,7 @@ import { KvError } from "../../../core/errors.ts";
 import type { Key } from "../../../core/ids.ts";
 import { beginsWith, type KeySelection } from "../../../core/listing/key-range.ts";
 import type { ListedMetadata } from "../../../core/listing/listed-metadata.ts";
+import { KEY_OPERATIONS } from "../../../core/key-operations.ts";
 import { LIST_LIMIT_MAX, type ReadResult } from "../../../ports/operations.ts";
 import type { Exchange } from "../exchange.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
@@ -29,6 +30,7 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
   checkKvHeaders(request);
   rejectConditionalHeaders(request, "read");
   const parameters = parseQuery(query, "list");
+  checkIsListing(request, query);
   const {
     cursor,
     delimiter,
@@ -89,6 +91,20 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
       ? JSON.stringify({ keys: keys.map((key, at) => listedJson(key, metadata?.[at])), ...tail })
       : await listBody("keys", keys.entries(), ([at, key]) => foundJson(key, values[at]), tail);
   exchange.respond(200, headers, body);
+}
+
+/**
+ * A read of the empty key has the path of a listing, and so has one of `.`, which URL libraries normalise. A program
+ * that looks up a session id from a cookie must not get all session ids. So a listing needs a parameter that no read
+ * takes.
+ */
+function checkIsListing({ headers }: Exchange["request"], query: string): void {
+  const names = [...new URLSearchParams(query).keys()];
+  const ofReads: readonly string[] = KEY_OPERATIONS.get.query;
+  if (names.some((name) => !ofReads.includes(name))) return;
+  // The client and `kv` of 0.12.0 list a whole bucket with only `timeout`. HTTP libraries send one of these headers.
+  if (names.includes("timeout") && (headers["user-agent"] ?? headers.accept) === undefined) return;
+  throw new KvError("key-invalid", "the path has no key; to list the bucket, add ?prefix=");
 }
 
 /** @throws KvError `parameter-invalid` if the parameters contradict each other */

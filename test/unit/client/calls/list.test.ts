@@ -107,7 +107,7 @@ describe("client.list()", () => {
     expect(node.requests.map(({ search }) => search.replace(/&?timeout=\d+/, ""))).toEqual([
       "?prefix=a%2b%20%26%ff&cursor=c",
       "?prefix=%c3%bc%25",
-      "?",
+      "?prefix=",
     ]);
   });
 

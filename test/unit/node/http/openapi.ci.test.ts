@@ -93,8 +93,9 @@ function isUpdate({ id }: Operation): boolean {
   return /^(touch|increment)Key/.test(id);
 }
 
-// Adds the query parameter that a touch or an increment requires, unless it is there already.
+// Adds the query parameter that a listing, a touch or an increment requires, unless it is there already.
 function withRequired(operation: Operation, query: string): string {
+  if (operation.path === "/v1/kv/{bucket}/" && query === "") return "?prefix=";
   if (!isUpdate(operation)) return query;
   const name = operation.method === "PATCH" ? "ttl" : "increment";
   if (query.includes(`${name}=`)) return query;
@@ -460,6 +461,7 @@ describe("a real node", () => {
     const query = "?prefix=list%2F&limit=2";
     await expectResponse(operation, 200, { bucket, query });
     await expectResponse(operation, 200, { bucket });
+    await expectResponse(operation, 400, { bucket, query: "?r=1" });
     await expectResponse(operation, 400, { bucket, query: "?cursor=AAAA" });
     await expectResponse(operation, 404, { bucket: "none" });
     await expectResponse(operation, 409, { headers: { "if-match": "x" } });

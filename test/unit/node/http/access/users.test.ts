@@ -99,13 +99,13 @@ async function statusFor(
 const REQUESTS = [
   "GET /v1/kv/carts/k",
   "HEAD /v1/kv64/carts/aw",
-  "GET /v1/kv/carts/",
+  "GET /v1/kv/carts/?prefix=",
   "PUT /v1/kv/carts/k",
   "DELETE /v1/kv64/carts/aw",
   "PATCH /v1/kv/carts/k?ttl=1",
   "POST /v1/kv64/carts/aw?increment=1",
   "GET /v1/kv/orders/k",
-  "GET /v1/kv/orders/",
+  "GET /v1/kv/orders/?prefix=",
   "PUT /v1/kv/orders/k",
   "GET /v1/kv/carts/k?explain",
   "GET /v1/buckets",
@@ -169,7 +169,7 @@ describe("a node with a users file", () => {
       "PATCH /v1/kv/carts/k?ttl=1",
       "POST /v1/kv64/carts/aw?increment=1",
       "GET /v1/kv/orders/k",
-      "GET /v1/kv/orders/",
+      "GET /v1/kv/orders/?prefix=",
       "PUT /v1/kv/orders/k",
       "GET /v1/kv/carts/k?explain",
       "PUT /v1/buckets/carts",
@@ -411,7 +411,7 @@ test("the records that a listing scans delay the user's listings, but no other r
   api = await startApi({ users, operations: { list } });
   const token = await addUser("consumer", "--role", "reader", "--requests-per-second", "20");
   const poll = () =>
-    fetchFrom(api, "/v1/kv/default/", { headers: { authorization: `Bearer ${token}` } });
+    fetchFrom(api, "/v1/kv/default/?prefix=", { headers: { authorization: `Bearer ${token}` } });
   const responses = Array.from({ length: 10 }, poll);
   await expect.poll(() => listings.length, { timeout: 60_000 }).toBe(10);
   for (const finish of listings) finish();
@@ -440,7 +440,7 @@ test("each operation of a batch counts towards the user's rate limit, which bloc
       )
     ).status,
   ).toBe(207);
-  for (const path of ["/v1/kv/default/k", "/v1/kv/default/", "/v1/changes/default"]) {
+  for (const path of ["/v1/kv/default/k", "/v1/kv/default/?prefix=", "/v1/changes/default"]) {
     const { status, headers } = await send(shop, path);
     // At one request per second, the batch has used up several minutes of the limit.
     expect([status, Number(headers.get("retry-after")) > 100]).toEqual([429, true]);

@@ -38,7 +38,7 @@ test.each<[kind: string, op: string, path: string, init: RequestInit]>([
   ["write", "delete", KEY, { method: "DELETE" }],
   ["write", "write", `${KEY}?increment=1`, { method: "POST" }],
   ["large-write", "write", KEY, { method: "PUT", body: "v".repeat(200_000) }],
-  ["list", "list", "/v1/kv/default/", {}],
+  ["list", "list", "/v1/kv/default/?prefix=", {}],
   ["batch", "write", "/v1/batch", post({ operations: [put] })],
   ["transaction", "transaction", "/v1/transaction", post({ operations: [put] })],
   ["read-batch", "read", "/v1/transaction/read", post({ keys: [{ bucket: "default", key: "k" }] })],

@@ -1,4 +1,5 @@
 // Key listings, with a stubbed coordinator that records its `requests` and returns PAGE by default.
+import { request as sendBare } from "undici";
 import { afterEach, describe, expect, test } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
 import { timestampOfMs } from "../../../../../src/core/hlc.ts";
@@ -46,7 +47,7 @@ async function codeOf(path: string, init: RequestInit = {}): Promise<unknown> {
 
 describe("GET /v1/kv/{bucket}/", () => {
   test("returns a page of keys as UTF-8 text or base64url, with the cursor and quorum", async () => {
-    const response = await sendRequest("/v1/kv/default/");
+    const response = await sendRequest("/v1/kv/default/?limit=1000");
     expect(response.status).toBe(200);
     expect(response.headers.get("content-type")).toBe("application/json");
     expect(response.headers.get("kv-quorum")).toBe("needed=2, acked=3, epoch=1");
@@ -118,7 +119,7 @@ describe("GET /v1/kv/{bucket}/", () => {
   });
 
   test("returns a null cursor on the last page", async () => {
-    const response = await sendRequest("/v1/kv/default/", {}, () => ({
+    const response = await sendRequest("/v1/kv/default/?prefix=", {}, () => ({
       ...PAGE,
       keys: [],
       cursor: undefined,
@@ -159,7 +160,7 @@ describe("GET /v1/kv/{bucket}/", () => {
   });
 
   test("HEAD returns only the headers", async () => {
-    const response = await sendRequest("/v1/kv/default/", { method: "HEAD" });
+    const response = await sendRequest("/v1/kv/default/?prefix=", { method: "HEAD" });
     expect([response.status, await response.text()]).toEqual([200, ""]);
     expect(Number(response.headers.get("content-length"))).toBeGreaterThan(50);
   });
@@ -200,6 +201,27 @@ describe("GET /v1/kv/{bucket}/", () => {
     expect([response.status, requests[0]?.prefix.byteLength]).toEqual([200, 1_024]);
   });
 
+  test.each(["", ".", "?", "?r=2&timeout=500"])(
+    "refuses '%s', which may be a read of the empty key",
+    async (rest) => {
+      expect(await codeOf(`/v1/kv/default/${rest}`)).toEqual([400, "key-invalid"]);
+      expect(requests).toEqual([]);
+    },
+  );
+
+  test("accepts the listing of a whole bucket as the client of 0.12.0 sends it", async () => {
+    await sendRequest("/v1/kv/default/?limit=1");
+    const statusOf = async (query: string): Promise<number> => {
+      const url = `http://${api?.address.host}:${api?.address.port}/v1/kv/default/${query}`;
+      const { statusCode, body } = await sendBare(url, { reset: true });
+      await body.dump();
+      return statusCode;
+    };
+    expect(await Promise.all(["?r=2&timeout=500", "?r=2", ""].map(statusOf))).toEqual([
+      200, 400, 400,
+    ]);
+  });
+
   test("rejects unknown KV headers, If-Match and invalid bucket names", async () => {
     expect(await codeOf("/v1/kv/default/", { headers: { "KV-Nonsense": "x" } })).toEqual([
       400,
@@ -218,7 +240,7 @@ describe("GET /v1/kv/{bucket}/", () => {
   });
 
   test("returns 503 instead of a page if too few replicas respond", async () => {
-    const response = await sendRequest("/v1/kv/default/", {}, () => {
+    const response = await sendRequest("/v1/kv/default/?prefix=", {}, () => {
       throw new KvError("read-unavailable", "1 of 2", { needed: 2, acked: 1 });
     });
     expect(response.status).toBe(503);
