@@ -1,5 +1,6 @@
 import { once } from "node:events";
-import { createServer, type IncomingHttpHeaders } from "node:http";
+import { createServer, type IncomingHttpHeaders, type RequestListener } from "node:http";
+import { createServer as createTlsServer, type ServerOptions } from "node:https";
 import type { AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 
@@ -40,9 +41,10 @@ interface OtlpJson {
 /** A trace collector on loopback that keeps what it receives. One that `hangs` never responds. */
 export async function openCollector(
   behaviour: "responds" | "hangs" = "responds",
+  tls?: ServerOptions,
 ): Promise<Collector> {
   const exports: Export[] = [];
-  const server = createServer((request, response) => {
+  const listener: RequestListener = (request, response) => {
     buffer(request).then(
       (body) => {
         exports.push({ path: request.url ?? "", headers: request.headers, body });
@@ -50,10 +52,11 @@ export async function openCollector(
       },
       () => response.destroy(),
     );
-  });
+  };
+  const server = tls === undefined ? createServer(listener) : createTlsServer(tls, listener);
   await once(server.listen(0, "127.0.0.1"), "listening");
   return {
-    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    url: `${tls === undefined ? "http" : "https"}://127.0.0.1:${(server.address() as AddressInfo).port}`,
     exports,
     spans: () => exports.flatMap(({ body }) => spansOf(JSON.parse(String(body)) as OtlpJson)),
     async [Symbol.asyncDispose]() {

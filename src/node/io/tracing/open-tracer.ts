@@ -15,12 +15,13 @@ export async function openTracer(
   try {
     const settings = tracingSettings(variables);
     if (settings === undefined) return undefined;
-    const { checkSdkVariables } = await import("./sdk-variables.ts");
+    const { checkSdkVariables, readTlsFiles } = await import("./sdk-variables.ts");
     checkSdkVariables(variables, settings);
+    const tls = readTlsFiles(variables, settings);
     const { OtelTracer } = await import("./otel-tracer.ts");
     const { exporter, url, ratio, isParentBased } = settings;
     log.info({ exporter, collector: new URL(url).origin, ratio, isParentBased }, "tracing is on");
-    return new OtelTracer({ ...settings, id, clusterId }, telemetry);
+    return new OtelTracer({ ...settings, tls, id, clusterId }, telemetry);
   } catch (error) {
     // Platforms set these variables for every process, so a value that is meant for others must not stop a node.
     if (!(error instanceof KvError)) throw error;

@@ -8,8 +8,8 @@ import type { TracingSettings } from "./settings.ts";
 import { otlpNames, type OtelVariables } from "./variables.ts";
 
 /**
- * The SDK parses resource attributes, headers and certificates itself, and silently drops what it cannot use. This
- * reports those cases, and removes malformed headers and certificates from the environment.
+ * The SDK parses resource attributes and headers itself, and silently drops what it cannot use. This
+ * reports those cases, and removes malformed headers from the environment.
  * Import this module only if tracing is on.
  *
  * @throws KvError `option-invalid` if every export would fail
@@ -18,16 +18,19 @@ export function checkSdkVariables(variables: OtelVariables, { exporter }: Tracin
   checkResourceAttributes(variables);
   if (exporter === "zipkin") return;
   for (const name of otlpNames("HEADERS")) checkHeaders(variables, name);
-  for (const suffix of ["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"]) {
-    for (const name of otlpNames(suffix)) {
-      const path = variables.text(name);
-      if (path === undefined) continue;
-      const problem = pemFileProblem(path);
-      if (problem === undefined) break;
-      variables.warn(`${name} ${problem}`);
-      delete process.env[name];
-    }
-  }
+}
+
+/** Reads the files that the `…_CERTIFICATE` and `…_KEY` variables name. One that is unusable counts as unset. */
+export function readTlsFiles(
+  variables: OtelVariables,
+  { exporter }: TracingSettings,
+): TracingSettings["tls"] {
+  if (exporter === "zipkin") return undefined;
+  const read = (suffix: string): string | undefined => {
+    const [specific, general] = otlpNames(suffix);
+    return readPemFile(variables, specific) ?? readPemFile(variables, general);
+  };
+  return { ca: read("CERTIFICATE"), cert: read("CLIENT_CERTIFICATE"), key: read("CLIENT_KEY") };
 }
 
 function checkResourceAttributes(variables: OtelVariables): void {
@@ -72,14 +75,18 @@ function isValidHeader([name, value]: readonly [string, string]): boolean {
 }
 
 /** The path is not quoted, because a common mistake is to give the key itself. */
-function pemFileProblem(path: string): string | undefined {
+function readPemFile(variables: OtelVariables, name: string): string | undefined {
+  const path = variables.text(name);
+  if (path === undefined) return undefined;
   try {
-    const content = readFileSync(path, "latin1");
-    return content.includes("-----BEGIN ") ? undefined : "must name a file in PEM format";
+    const content = readFileSync(path, "utf8");
+    if (content.includes("-----BEGIN ")) return content;
+    variables.warn(`${name} must name a file in PEM format`);
   } catch (error) {
     if (!(error instanceof Error && "code" in error)) throw error;
-    return `names a file that cannot be read (${String(error.code)})`;
+    variables.warn(`${name} names a file that cannot be read (${String(error.code)})`);
   }
+  return undefined;
 }
 
 function entriesOf(variables: OtelVariables, name: string): readonly string[] {

@@ -6,6 +6,8 @@ export interface TracingSettings {
   readonly url: string;
   readonly exportTimeoutMs: number;
   readonly compression: "gzip" | "none";
+  /** The contents of the PEM files for an OTLP collector. */
+  readonly tls?: Readonly<Record<"ca" | "cert" | "key", string | undefined>> | undefined;
   /** A request with a `traceparent` is sampled if and only if its caller sampled it. */
   readonly isParentBased: boolean;
   /** The fraction of the other requests that is sampled. */

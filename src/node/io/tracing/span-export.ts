@@ -1,3 +1,5 @@
+import { Agent as HttpAgent } from "node:http";
+import { Agent as HttpsAgent } from "node:https";
 import { ExportResultCode } from "@opentelemetry/core";
 import { OTLPTraceExporter as JsonExporter } from "@opentelemetry/exporter-trace-otlp-http";
 import { OTLPTraceExporter as ProtobufExporter } from "@opentelemetry/exporter-trace-otlp-proto";
@@ -62,9 +64,14 @@ export function spanExport(settings: TracingSettings, telemetry: Telemetry): Spa
   };
 }
 
-/** The OTLP exporters read the variables for headers and certificates themselves. */
+/** The OTLP exporters read the variables for headers themselves. */
 function exporterOf(settings: TracingSettings): SpanExporter {
   const options = {
+    // Their own agent obeys HTTP_PROXY, which is meant for other traffic, and would show that proxy the credentials.
+    httpAgentOptions: (protocol: string) =>
+      protocol === "https:"
+        ? new HttpsAgent({ keepAlive: true, ...settings.tls })
+        : new HttpAgent({ keepAlive: true }),
     url: settings.url,
     timeoutMillis: settings.exportTimeoutMs,
     compression: settings.compression as Compression,

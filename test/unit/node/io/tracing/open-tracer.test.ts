@@ -1,8 +1,12 @@
+import { readFileSync } from "node:fs";
+import type { ServerOptions } from "node:https";
 import { gunzipSync } from "node:zlib";
 import { afterEach, expect, test, vi } from "vitest";
 import { openTracer } from "../../../../../src/node/io/tracing/open-tracer.ts";
 import { RecordingTelemetry } from "../../../../../src/simulation/adapters/recording-telemetry.ts";
 import { openCollector, type Collector } from "../../../../support/collector.ts";
+import { CertificateAuthority } from "../../../../support/processes/certificate-authority.ts";
+import { temporaryFolder } from "../../../../support/temporary-folder.ts";
 
 const SECRET = "hunter2";
 const HEADERS = "OTEL_EXPORTER_OTLP_HEADERS";
@@ -13,8 +17,9 @@ afterEach(() => vi.unstubAllEnvs());
 async function traceWith(
   env: Record<string, string>,
   tracestate?: string,
+  tls?: ServerOptions,
 ): Promise<{ collector: Collector; problems: readonly string[] }> {
-  await using collector = await openCollector();
+  await using collector = await openCollector("responds", tls);
   vi.stubEnv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", collector.url);
   vi.stubEnv("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json");
   for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
@@ -91,11 +96,36 @@ test.each([HEADERS, "OTEL_EXPORTER_OTLP_TRACES_HEADERS"])(
   },
 );
 
-test("a certificate that is not PEM is hidden from the exporter, and so is its fallback", async () => {
+test("a certificate that is not PEM counts as unset, and so does its fallback", async () => {
   const names = ["OTEL_EXPORTER_OTLP_TRACES_CERTIFICATE", "OTEL_EXPORTER_OTLP_CERTIFICATE"];
   const { problems } = await traceWith(
     Object.fromEntries(names.map((name) => [name, "package.json"])),
   );
   expect(problems).toEqual(names.map((name) => expect.stringContaining(name)));
-  expect(names.filter((name) => name in process.env)).toEqual([]);
 });
+
+test.for(["http", "https"])(
+  "spans go directly to an %s collector, not to a proxy",
+  async (scheme) => {
+    await using proxy = await openCollector();
+    const env = { HTTP_PROXY: proxy.url, HTTPS_PROXY: proxy.url, NO_PROXY: "", no_proxy: "" };
+    const authority = CertificateAuthority.create(temporaryFolder(), "ca");
+    const { cert, key } = authority.issue("IP:127.0.0.1");
+    const files = {
+      OTEL_EXPORTER_OTLP_CERTIFICATE: authority.ca,
+      OTEL_EXPORTER_OTLP_TRACES_CLIENT_CERTIFICATE: cert,
+      OTEL_EXPORTER_OTLP_CLIENT_KEY: key,
+    };
+    const tls = {
+      ca: readFileSync(authority.ca),
+      cert: readFileSync(cert),
+      key: readFileSync(key),
+    };
+    const { collector } = await traceWith(
+      { ...env, ...files },
+      undefined,
+      scheme === "https" ? { ...tls, requestCert: true } : undefined,
+    );
+    expect([collector.exports.length, proxy.exports.length]).toEqual([1, 0]);
+  },
+);
