@@ -29,7 +29,12 @@ import type { KeyValue, ValuesPage } from "./calls/list-page.ts";
 import type { Failures } from "./failures.ts";
 import type { DeletePrefixOptions, DeletePrefixResult } from "./prefix/delete-prefix.ts";
 import type { CountOptions } from "./prefix/scan.ts";
-import { contentsOf, type ReadResult, type SiblingContent } from "./responses/reading.ts";
+import {
+  contentsOf,
+  withLease,
+  type ReadResult,
+  type SiblingContent,
+} from "./responses/reading.ts";
 import type { TouchResult, WriteResult } from "./responses/results.ts";
 import { SCOPE, type Scope } from "./transactions/scope.ts";
 import { keepsTtl } from "./updating/keep-ttl.ts";
@@ -75,6 +80,8 @@ export interface JsonEntry<T> {
   readonly context: string | undefined;
   /** ISO 8601. undefined if the value does not expire, or was merged from siblings. */
   readonly expiresAt: string | undefined;
+  /** Set for an exclusive lease. */
+  readonly lease?: true | undefined;
 }
 
 export interface JsonPage<T> {
@@ -137,13 +144,13 @@ export class JsonBucket<T = unknown> {
 
   /**
    * Compare-and-set: writes only if the key is still as `getEntry` returned it, which includes being absent. Requires
-   * mode `strong`. The key keeps its expiry, as in an `update`.
+   * mode `strong`. The key keeps its expiry, as in an `update`, unless the entry is a lease.
    * @throws KvError `condition-unmet` otherwise
    */
   async putIfUnchanged(
     key: Key,
     value: T,
-    entry: Pick<JsonEntry<T>, "etag"> | undefined,
+    entry: Pick<JsonEntry<T>, "etag" | "lease"> | undefined,
     options: Omit<InBucket<PutOptions>, "ifMatch" | "ifAbsent"> = {},
   ): Promise<WriteResult> {
     checkOptions(options, ["ifMatch", "ifAbsent"]);
@@ -152,7 +159,7 @@ export class JsonBucket<T = unknown> {
     const condition =
       entry?.etag === undefined
         ? { ifAbsent: true }
-        : { ifMatch: entry.etag, keepTtl: keepsTtl(options) };
+        : { ifMatch: entry.etag, keepTtl: keepsTtl(options, entry) };
     return this.put(key, value, { ...spreadable(options), ...condition });
   }
 
@@ -283,7 +290,9 @@ export class JsonBucket<T = unknown> {
     const value = this.#decode(key, contentsOf(result));
     if (result.kind === "absent" || value === undefined) return undefined;
     const expiresAt = result.kind === "value" ? result.expiresAt : undefined;
-    return { key, value, etag: result.etag, context: result.context, expiresAt };
+    const { etag, context } = result;
+    const entry: JsonEntry<T> = { key, value, etag, context, expiresAt };
+    return withLease(entry, result.kind === "value" && result.lease);
   }
 
   /** Reports an invalid value to `onInvalid`. An error of `merge` is the program's own, and is never skipped. */

@@ -33,7 +33,7 @@ export interface OperationOptions {
   readonly ttlSeconds?: number | null | undefined;
   /**
    * Keep the key's expiry, so that `ttlSeconds` applies only to a new key. Default: true in `transact`, for a put without
-   * `ttlSeconds` of a key that the function has read.
+   * `ttlSeconds` of a key that the function has read, unless that is a lease.
    */
   readonly keepTtl?: boolean | undefined;
   /** The integer to add, which may be negative. Default 1. */
@@ -55,6 +55,8 @@ export type OptionNames = typeof OPTION_NAMES;
 export interface Write extends OperationOptions {
   readonly op: "put" | "delete" | "increment";
   readonly value?: Uint8Array;
+  /** `keepTtl` is only the default for a key that was read, which does not apply to a lease. */
+  readonly isKeptByDefault?: boolean | undefined;
   readonly index: number;
 }
 
@@ -62,6 +64,8 @@ export interface Write extends OperationOptions {
 export interface Operation extends Address {
   /** `etag` is null if the key must be absent. */
   readonly check?: { readonly etag: string | null; readonly index?: number };
+  /** The function has read the key, and found a lease. */
+  readonly lease?: true | undefined;
   readonly write?: Write;
 }
 
@@ -90,7 +94,12 @@ export class Operations {
   /** The writes of a function, together with the checks of its reads. */
   withChecks(checks: readonly Operation[]): readonly Operation[] {
     const all = new Map(this.#byPath);
-    for (const checked of checks) all.set(checked.path, { ...all.get(checked.path), ...checked });
+    for (const checked of checks) {
+      const own = all.get(checked.path)?.write;
+      const write =
+        own?.isKeptByDefault === true ? { ...own, keepTtl: keepsTtl({}, checked) } : own;
+      all.set(checked.path, { ...checked, ...(write && { write }) });
+    }
     return [...all.values()];
   }
 
@@ -132,8 +141,13 @@ export class Operations {
       throw new TypeError("transact takes no ifMatch or ifAbsent: read the key with tx.get()");
     const write = { ...options, ...(op === "put" && storedOf(value, options)) };
     const address = addressOf(key, bucket);
-    if (op === "put" && this.#read.has(address.path)) write.keepTtl = keepsTtl(options);
-    this.#add(address, etags, { ...write, op, index: this.#count });
+    const isKeptByDefault =
+      op === "put" &&
+      this.#read.has(address.path) &&
+      options.keepTtl === undefined &&
+      options.ttlSeconds === undefined;
+    if (isKeptByDefault) write.keepTtl = true;
+    this.#add(address, etags, { ...write, op, isKeptByDefault, index: this.#count });
   }
 
   #add(address: Address, etags: readonly (string | null)[], next: Write | undefined): void {
@@ -164,7 +178,12 @@ function merged(first: Write, second: Write): Write {
     if (second.keepTtl !== true) return second;
     // The expiry to keep is the one that the first write leaves. After a delete, the key is new.
     const { ttlSeconds } = first.op === "put" ? first : second;
-    return { ...second, ttlSeconds, keepTtl: first.keepTtl };
+    return {
+      ...second,
+      ttlSeconds,
+      keepTtl: first.keepTtl,
+      isKeptByDefault: first.isKeptByDefault,
+    };
   }
   const [a, b] = [Number(first.by ?? 1), Number(second.by ?? 1)];
   const isAlike = (["op", "min", "max", "ttlSeconds"] as const).every(

@@ -55,7 +55,8 @@ export class ReadSet {
     const at = this.#next.addresses.push(address) - 1;
     const entry = (await this.#next.entries)[at] as Entry;
     const etag = entry.kind === "absent" ? null : etagOf(entry);
-    this.#checks.push({ ...address, check: { etag } });
+    const lease = entry.kind === "absent" ? undefined : entry.lease;
+    this.#checks.push({ ...address, check: { etag }, lease });
     return entry;
   }
 

@@ -23,9 +23,12 @@ export function interpretTimedReading(response: HttpResponse): ReturnType<typeof
   return result;
 }
 
-/** Whether a write that modifies what it has read keeps that value's expiry. It does, unless its caller chooses another. */
-export function keepsTtl({ keepTtl, ttlSeconds }: Ttl): boolean {
-  return keepTtl ?? ttlSeconds === undefined;
+/**
+ * Whether a write that modifies what it has read keeps that value's expiry. It does, unless its caller chooses another,
+ * or the value is a lease: a job's result that replaces the claim on it must not vanish when the claim would have.
+ */
+export function keepsTtl({ keepTtl, ttlSeconds }: Ttl, read: object): boolean {
+  return keepTtl ?? (ttlSeconds === undefined && !("lease" in read && read.lease === true));
 }
 
 /**

@@ -1,3 +1,4 @@
+import { withoutLabel } from "../../core/version/strong/lease-label.ts";
 import { IS_JSON, type PutOptions, type UpdateOptions } from "../calls/call-options.ts";
 import { JSON_TYPE, type Value } from "../calls/content.ts";
 import type { ValueCopy } from "../calls/copies.ts";
@@ -26,7 +27,9 @@ export function keptContentOf(
   }
   if (contentType !== undefined) return { contentType, contentEncoding };
   const [stored, ...others] = new Set(contents.map((content) => content.contentType));
-  const kept = others.length === 0 ? stored : undefined;
+  const common = others.length === 0 ? stored : undefined;
+  // A lock's label would make the new value a lock too.
+  const kept = options.keepTtl === true ? common : common && withoutLabel(common);
   const isJson = options[IS_JSON] === true || merged.contentType !== undefined;
   return {
     contentType: isJson && !JSON_TYPES.test(kept ?? "") ? JSON_TYPE : kept,

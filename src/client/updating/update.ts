@@ -152,7 +152,7 @@ async function readAndWrite(
   try {
     if (merged === null) return await calls.delete(key, { w, durability, ...seen, ...shared });
     const content = keptContentOf(reading, merged, write);
-    const ttl = keepsTtl(options) ? keptTtlOf(reading) : {};
+    const ttl = keepsTtl(options, reading) ? keptTtlOf(reading) : {};
     return await calls.put(key, merged.value, { ...write, ...content, ...ttl, ...seen, ...shared });
   } catch (error) {
     throw hasCode(error, "conditional-needs-strong-bucket") ? keepsLastWrite(bucket, error) : error;

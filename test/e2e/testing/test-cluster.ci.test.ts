@@ -225,6 +225,28 @@ describe("keepTtl", () => {
     expect(hours).toEqual([NaN, 1, 5, 2, 5]);
   });
 
+  test.each(Object.entries(MODIFIERS).filter(([name]) => name.endsWith("strong")))(
+    "is not the default of %s for a lease, which a job's result must outlive",
+    async (_, modify) => {
+      const claim = { ...strong, ifAbsent: true, ttlSeconds: 10 };
+      const claims = {
+        result: [{ lease: true }, {}],
+        labelled: [{ contentType: "application/json; lease=10" }, {}],
+        longer: [{ contentType: "application/json; lease=10" }, { ttlSeconds: 3_600 }],
+        progress: [{ lease: true }, { keepTtl: true }],
+        token: [{}, {}],
+      } as const;
+      for (const [key, [options, ttl]] of Object.entries(claims)) {
+        await client.put(key, "1", { ...claim, ...options });
+        await modify("strong", key, ttl);
+      }
+      await cluster.advanceTime(15_000);
+      const left = await Promise.all(Object.keys(claims).map((key) => client.get(key, strong)));
+      expect(left.map((read) => read.text())).toEqual(["2", "2", "2", undefined, undefined]);
+      expect(left.filter((read) => "lease" in read)).toEqual([]);
+    },
+  );
+
   test("is not the default for a key that a transaction has not read, or has deleted", async () => {
     for (const key of ["unread", "deleted"])
       await client.put(key, "1", { ...strong, ttlSeconds: 600 });

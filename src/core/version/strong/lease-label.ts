@@ -17,6 +17,10 @@ export function labelled(
   return `${contentType}; lease=${ttlSeconds}${token === undefined ? "" : `; token=${token}`}`;
 }
 
+export function withoutLabel(contentType: string): string {
+  return contentType.replace(LABEL, "");
+}
+
 export function isLabelled(contentType: string | undefined): boolean {
   return contentType !== undefined && LABEL.test(contentType);
 }
