@@ -77,6 +77,9 @@ export class KeySpace {
     if (typeof bucket !== "string") throw wrongOption("bucket", "the name of a bucket", bucket);
     if (typeof prefix !== "string") throw wrongOption("prefix", "a string", prefix);
     if (typeof exclusive !== "boolean") throw wrongOption("exclusive", "true or false", exclusive);
+    // After `prefix: process.env.UNSET`, `clear()` would empty the whole bucket.
+    if (exclusive && "prefix" in options && options.prefix === undefined)
+      throw wrongOption("prefix", "a string if exclusive is true", undefined);
     // Not `instanceof`: the client may come from the other of the two packages.
     this.client = "listPage" in client ? client : new KvClient(client);
     this.#ownsClient = this.client !== client;

@@ -1,3 +1,4 @@
+import process from "node:process";
 import { shown } from "../arguments.ts";
 import { KeySpace, clampedTtlSeconds, type AdapterOptions } from "./key-space.ts";
 import type { AdapterKind } from "./ownership.ts";
@@ -43,6 +44,8 @@ export class KeyvQuorate {
   readonly #keys: KeySpace;
   /** Keyv 5 does not pass on `useKeyPrefix: false`, so only its keys show that. */
   #omitsNamespace = false;
+  /** Those of the other Keyv 5 instances that share this store. */
+  readonly #earlierNamespaces = new Set<string | undefined>();
 
   // Hidden from Keyv 5, which expects other result types and would skip its hooks. It writes concurrently by itself.
   static {
@@ -88,6 +91,7 @@ export class KeyvQuorate {
   }
 
   async clear(): Promise<void> {
+    this.#checkNotShared();
     await this.#keys.clear({ namespace: prefixOf(this.namespace) });
     if (!this.#omitsNamespace || !this.namespace) return;
     throw new TypeError(
@@ -103,9 +107,24 @@ export class KeyvQuorate {
     await this.#keys.close();
   }
 
-  /** Required by Keyv. The store emits no events, because each failure rejects the call that caused it. */
+  /**
+   * Required by Keyv. The store emits no events, because each failure rejects the call that caused it.
+   *
+   * Keyv 5 calls this just before it sets `namespace`, so a store that has one is getting a further Keyv.
+   */
   on(): this {
+    if ("namespace" in this) this.#earlierNamespaces.add(this.namespace);
     return this;
+  }
+
+  /** Keyv 5 does not say whose `clear()` it is, so with two namespaces one Keyv could delete the other's entries. */
+  #checkNotShared(): void {
+    if (this.#earlierNamespaces.values().every((earlier) => earlier === this.namespace)) return;
+    const detail =
+      "clear() deleted nothing, because Keyv instances with different namespaces share this KeyvQuorate: create one for each, with the same client";
+    // By default, Keyv 5 hides the error.
+    process.emitWarning(detail, { code: "QUORATE_ADAPTER" });
+    throw new TypeError(detail);
   }
 
   #noteKey(key: unknown): void {

@@ -60,6 +60,14 @@ test.each([
   expect(() => createSessionStore(session, options)).toThrow(new TypeError(message));
 });
 
+test("an exclusive adapter refuses an undefined prefix, but not an omitted one", () => {
+  const { prefix: _, ...options } = isolatedOptions();
+  const create = (others: object) => () => new KeyvQuorate({ ...options, ...others });
+  expect(create({ exclusive: true, prefix: undefined })).toThrow("the option prefix");
+  expect(create({ exclusive: true })).not.toThrow();
+  expect(create({ prefix: undefined })).not.toThrow();
+});
+
 // The last column is what Keyv puts between a namespace and a key.
 describe.each([
   ["Keyv 5", (store: KeyvQuorate, namespace: string) => new Keyv({ store, namespace }), ":"],
@@ -81,6 +89,32 @@ describe.each([
     ]);
     expect(await keyv.hasMany(["count", "none"])).toEqual([true, false]);
     expect([await keyv.delete("count"), await keyv.delete("count")]).toEqual([true, false]);
+  });
+
+  test("a shared store never clears another namespace", async () => {
+    const store = new KeyvQuorate(isolatedOptions());
+    const [cache, sameCache] = [createKeyv(store, "cache"), createKeyv(store, "cache")];
+    await cache.set("a", 1);
+    await cache.clear();
+    expect(await sameCache.get("a")).toBeUndefined();
+    const users = createKeyv(store, "users");
+    const errors: string[] = [];
+    cache.on("error", (error: Error) => errors.push(error.message));
+    await Promise.all([cache.set("a", 1), users.set("ada", 2)]);
+    await cache.clear();
+    expect(await users.get("ada")).toBe(2);
+    // Keyv 6 keeps the namespace itself.
+    expect([await cache.get("a"), errors.join().includes("create one for each")]).toEqual(
+      separator === ":" ? [1, true] : [undefined, false],
+    );
+  });
+
+  test("the namespace of a store's only Keyv can be changed", async () => {
+    const keyv = createKeyv(new KeyvQuorate(isolatedOptions()), "before");
+    keyv.namespace = "after";
+    await keyv.set("a", 1);
+    await keyv.clear();
+    expect(await keyv.get("a")).toBeUndefined();
   });
 
   test("iterates over and clears only its own namespace and prefix", async () => {
