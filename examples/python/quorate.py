@@ -136,6 +136,8 @@ class Client:
 
     def bucket(self, name: str = "default") -> Bucket:
         """Returns a handle for an existing bucket, without sending a request."""
+        if not isinstance(name, str):
+            raise TypeError(f"a bucket's name must be a str, not {name!r}")
         return Bucket(self, name)
 
     def transaction(self) -> Transaction:

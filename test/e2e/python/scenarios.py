@@ -121,6 +121,8 @@ def test_values() -> None:
             app.put(key, "other", if_match=None)  # type: ignore[arg-type]
         app.delete(key, if_match=etag)
         equal(app.get(key), None)
+    with raises(TypeError, "name must be a str"):
+        Client(URLS).bucket(None)  # type: ignore[arg-type]
     with raises(QuorateError, "bucket-not-found"):
         Client(URLS, timeout=HANG).bucket("missing").get("a")
 
