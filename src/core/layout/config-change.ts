@@ -181,9 +181,15 @@ function putBucket(
   const before = config.buckets.get(name);
   const { n, r, w, ...others } = properties;
   // With `expect: "absent"`, the request may only create the bucket, never resize an existing one.
-  const isResized =
-    before !== undefined && expect !== "absent" && n !== undefined && n !== before.n;
-  if (!isResized) return changedBuckets(config, change);
+  if (before === undefined || expect === "absent" || n === undefined)
+    return changedBuckets(config, change);
+  if (n === before.n) {
+    if (before.next === undefined) return changedBuckets(config, change);
+    // The last request wins, so the present N cancels a pending change of it.
+    const kept = planned(config, { ...NO_PLAN, sizes: new Map([[name, { n }]]) }, unreachable);
+    const { version } = config;
+    return { ...changedBuckets({ ...kept, version }, change), version: version + 1 };
+  }
   const changed = changedBuckets(config, { ...change, properties: others });
   const sizes = { n, ...(r !== undefined && { r }), ...(w !== undefined && { w }) };
   const resized = planned(changed, { ...NO_PLAN, sizes: new Map([[name, sizes]]) }, unreachable);

@@ -207,7 +207,8 @@ function changeOfEmpty(backedUp: Bucket, { present, members, deferred }: Found):
   const replicasMax = properties.mode === "siblings" ? SIBLINGS_REPLICAS_MAX : Infinity;
   const n = present?.n ?? Math.min(isNDefault ? N_DEFAULT : backedUpN, members, replicasMax);
   // An N that only the size of a cluster has decided is left out, so that the bucket grows with this one.
-  const isChosen = present !== undefined || (!isNDefault && (n === backedUpN || n >= N_DEFAULT));
+  // So is that of an existing bucket, because sending it would cancel a pending change of N.
+  const isChosen = present === undefined && !isNDefault && (n === backedUpN || n >= N_DEFAULT);
   const before = {
     ...properties,
     ...(isChosen && { n }),

@@ -171,6 +171,26 @@ test("while a rebalance lowers N, a bucket's value limit can be changed but R an
   );
 });
 
+test("the present N cancels a pending change of that bucket's N, and of no other", () => {
+  const voters = new Map(CREATED.layout.members.map(({ id }) => [id, id.slice(1).repeat(16)]));
+  const put = (config: ClusterConfig, name: typeof NAME, properties: object) =>
+    changedConfig(config, { kind: "put", name, properties, expect: "present" });
+  const pending = put(put({ ...CREATED, voters }, NAME, { n: 1 }), DEFAULT_BUCKET, { n: 2 });
+  const one = put(pending, NAME, { n: 3, r: 3 });
+  expect(one.version).toBe(pending.version + 1);
+  expect(one.buckets.get(NAME)).toMatchObject({ n: 3, r: 3, w: 3 });
+  expect([NAME, DEFAULT_BUCKET].map((name) => one.buckets.get(name)?.next?.n)).toEqual([
+    undefined,
+    2,
+  ]);
+  expect(put(one, NAME, { n: 3, r: 3 })).toBe(one);
+  const both = put(one, DEFAULT_BUCKET, { n: 3 });
+  expect([both.layout.transfer, both.buckets.get(DEFAULT_BUCKET)?.next]).toEqual([
+    undefined,
+    undefined,
+  ]);
+});
+
 test("a bucket keeps its pending change of N when an edit makes it equal to another bucket", () => {
   const carts = CREATED.buckets.get(NAME);
   const resizing = { ...carts, w: 2, ttlSeconds: 60, next: { n: 2, r: 2, w: 2 } };
