@@ -1,12 +1,14 @@
+import { DEFAULT_BUCKET } from "../../core/buckets/bucket.ts";
 import { hasCode, messageOf } from "../../core/errors.ts";
 import { excessiveOffsetMs, promotionRiskText } from "../../core/mirror/clock-offset.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
-import { unmirroredNotes } from "../../health/convergence/mirrors.ts";
+import { unmirroredNotes, unmirroredOf } from "../../health/convergence/mirrors.ts";
 import { fullBucketNotes, fullBuckets } from "../../health/limits/restrictions.ts";
 import { CliError, EXIT, exitCodeOf, isTransient } from "../exit-code.ts";
 import { withConsequence } from "../interrupted-change.ts";
 import { errorLine } from "../output/output.ts";
 import type { MirrorContext } from "./context.ts";
+import type { MirrorClient } from "./mirror-client.ts";
 import { isAfter, waitFor } from "./wait.ts";
 
 const CANCELLED = "The promotion is cancelled. The source accepts writes as soon as it sees that.";
@@ -19,9 +21,17 @@ const SPLIT_BRAIN =
  * An unfinished promotion leaves both sites read-only, so it is cancelled however the wait ends. If `kv` is killed, the
  * nodes finish it, and the same command waits for that.
  */
-export async function promote(context: MirrorContext): Promise<readonly MirrorStatus[]> {
+export async function promote(
+  context: MirrorContext,
+  local: readonly string[] = [],
+): Promise<readonly MirrorStatus[]> {
   const { buckets, selection } = context;
-  if (selection === "--all") await warnOfSite(context, { queriesPeer: true });
+  if (selection === "--all") {
+    const { mirrors } = await context.client.list();
+    const atSources = await bucketsAtSources(context.client, mirrors);
+    checkNoneLeftBehind(unmirroredOf(atSources, mirrors), local);
+    await warnOfSite(context, { mirrors, atSources, local });
+  }
   // An aborted request could take effect after its cancellation.
   const client = context.client.uninterruptible();
   let hasStarted = false;
@@ -82,7 +92,7 @@ export async function forcePromotion(
   isConfirmed: boolean,
 ): Promise<readonly MirrorStatus[]> {
   const { buckets, client, output, selection } = context;
-  if (selection === "--all") await warnOfSite(context, { queriesPeer: false });
+  if (selection === "--all") await warnOfSite(context, await client.list());
   // The promotion starts an epoch, which has no clock offset until the peer responds.
   const before = await client.statuses(buckets);
   const offsetMs = before.map(excessiveOffsetMs).find((ms) => ms !== undefined);
@@ -109,19 +119,50 @@ export async function forcePromotion(
   return statuses;
 }
 
+/**
+ * The buckets that accept writes at the sites from which a promotion would take over. A site that does not respond has
+ * none, because the promotion itself reports that.
+ */
+async function bucketsAtSources(
+  client: MirrorClient,
+  mirrors: readonly MirrorStatus[],
+): Promise<readonly string[]> {
+  const waiting = mirrors.filter(({ role, state }) => role === "target" && state !== "promoting");
+  const sites = new Map(waiting.map(({ peerUrls }) => [peerUrls.join(), peerUrls]));
+  const lists = sites.values().map((urls) => client.peerBuckets(urls).catch(() => []));
+  const writable = (await Promise.all(lists)).flat().filter(({ role }) => role !== "target");
+  return [...new Set(writable.map(({ bucket }) => bucket))];
+}
+
+/**
+ * A bucket that was created after `kv mirror add --all` has no mirror, so clients that move here would not find its keys.
+ * `default` is older than every mirror: if it has none, that was a choice.
+ */
+function checkNoneLeftBehind(unmirrored: readonly string[], local: readonly string[]): void {
+  const names = unmirrored.filter((name) => name !== DEFAULT_BUCKET && !local.includes(name));
+  if (names.length === 0) return;
+  throw new CliError(
+    EXIT.conflict,
+    `nothing was promoted, because the source has buckets without a mirror, whose keys would be missing here: ${names.join(", ")}`,
+    `Run \`kv mirror add ${names.join(" ")}\` with --to at the source, and with --from and --wait here. ` +
+      `If they belong to that site alone, add --local ${[...local, ...names].join(",")}.`,
+  );
+}
+
+interface Site {
+  readonly mirrors: readonly MirrorStatus[];
+  readonly atSources?: readonly string[];
+  /** The buckets that have no mirror on purpose. */
+  readonly local?: readonly string[];
+}
+
 /** Names what the application will lack here. A failover may be urgent, so no failure of these checks stops it. */
 async function warnOfSite(
   { client, output }: MirrorContext,
-  { queriesPeer }: { readonly queriesPeer: boolean },
+  { mirrors, atSources = [], local = [] }: Site,
 ): Promise<void> {
-  const { mirrors } = await client.list();
-  const peerUrls = queriesPeer ? mirrors[0]?.peerUrls : undefined;
-  const [local, peer, usage] = await Promise.all([
-    client.bucketNames().catch(() => []),
-    peerUrls && client.peerBuckets(peerUrls).catch(() => undefined),
-    client.usage(),
-  ]);
-  const names = [...new Set([...local, ...(peer ?? []).map(({ bucket }) => bucket)])];
+  const [here, usage] = await Promise.all([client.bucketNames().catch(() => []), client.usage()]);
+  const names = [...new Set([...here, ...atSources]).difference(new Set(local))];
   for (const note of [...unmirroredNotes(names, mirrors), ...fullBucketNotes(fullBuckets(usage))])
     await output.warn(note);
 }

@@ -11,6 +11,8 @@ import type {
 import { flagOf } from "../../../core/config/config.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { PLAN_CONTINUES, sentChange, withConsequence } from "../../interrupted-change.ts";
+import { MirrorClient } from "../../mirror/mirror-client.ts";
+import { warnIfUnmirrored } from "../../mirror/new-bucket.ts";
 import { openClient } from "../../open-client.ts";
 import { printPlan } from "../../plan/show.ts";
 import { explicitTimeout } from "../../settings/apply.ts";
@@ -66,7 +68,7 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell): void {
         ? "Creates a bucket. Omitted properties get their built-in defaults, not those of the " +
             "bucket 'default'. --mode and --partition-segments cannot be changed later."
         : "Changes the given properties. A new n takes effect once every key has that many " +
-            "copies; r and w are adjusted to it unless they are given.",
+            "copies; r and w are adjusted to it unless they are given. Until then, the present n cancels the change.",
     );
   for (const name of NAMES) {
     const { doc, fixed, choices, modes, size } = PROPERTIES[name];
@@ -121,7 +123,10 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell): void {
     const until = isResizing ? `; it keeps n=${bucket.n} until n=${properties.n} is reached` : "";
     await output.note(`the cluster has the bucket '${name}'${until}`);
     await show(output, bucket);
-    if (isNew) await warnOfGrants(name, { client, output, ...options });
+    if (isNew) {
+      await warnOfGrants(name, { client, output, ...options });
+      await warnIfUnmirrored(name, new MirrorClient(client, options), output);
+    }
     if (!isNew && (properties.r ?? properties.w) !== undefined)
       await noteQuorumChanges(client, { flags, output, shell }, name);
     if (isResizing) {

@@ -19,6 +19,7 @@ import { verify } from "../../mirror/verify.ts";
 import { openClient } from "../../open-client.ts";
 import { openSource } from "../../rows/source.ts";
 import { explicitTimeout } from "../../settings/apply.ts";
+import { listOf } from "../../settings/table.ts";
 import type { Shell } from "../../shell.ts";
 import { checkMirrorExposure } from "../../users/open-cluster.ts";
 import { endpointsOf } from "../../settings/global-flags.ts";
@@ -27,6 +28,7 @@ type Switch = "all" | "allowAnonymous" | "force" | "cancel" | "yes" | "listAtRis
 
 interface MirrorFlags extends AddFlags, Partial<Record<Switch, boolean>> {
   readonly peer?: readonly string[];
+  readonly local?: readonly string[];
   readonly staleReads?: StaleReads;
   readonly save: string;
   readonly timeout?: number;
@@ -239,10 +241,12 @@ function addChecks(define: Define): void {
 function addFailover(define: Define): void {
   define(
     "promote",
-    (context, { cancel, force, yes, listAtRisk: isListing }) => {
+    (context, { all, cancel, force, local, yes, listAtRisk: isListing }) => {
+      if (local !== undefined && all !== true)
+        throw new CliError(EXIT.usage, "--local needs --all");
       if (isListing === true) return listAtRisk(context);
       if (cancel === true) return cancelPromotion(context);
-      return force === true ? forcePromotion(context, yes === true) : promote(context);
+      return force === true ? forcePromotion(context, yes === true) : promote(context, local);
     },
     mirrorsWhere("one-way mirror", ({ role }) => role !== "two-way"),
   )
@@ -256,6 +260,11 @@ function addFailover(define: Define): void {
       "do not contact the source: recent writes may be missing, and a partitioned source stays writable",
     )
     .option("--yes", "confirm --force")
+    .option(
+      "--local <BUCKET,…>",
+      "with --all: the source's buckets that have no mirror on purpose; any other stops a planned promotion",
+      listOf,
+    )
     .addOption(
       new Option(
         "--list-at-risk",

@@ -221,13 +221,12 @@ describe("several buckets", () => {
     (request) =>
       (table[`${request.method} ${request.path}`] ?? (() => problem("forbidden")))(request);
 
-  test("kv mirror promote --all sends one request for the one-way mirrors, and names full buckets and those without a mirror at either site", async () => {
+  test("kv mirror promote --all sends one request for the one-way mirrors, and names full buckets and those without a mirror", async () => {
     const both = list(
       { bucket: "a", ...SOURCE },
       { bucket: "b", ...SOURCE },
       { bucket: "c", role: "two-way" },
     );
-    const atPeer = json({ buckets: [{ bucket: "fresh", role: null }] });
     const usage = json({
       partial: false,
       members: [],
@@ -236,18 +235,43 @@ describe("several buckets", () => {
     const result = await mirror("promote --all -o json", [
       routes({
         "GET /v1/mirrors": both,
-        "POST /v1/mirrors": (request) =>
-          (request.body.includes("list-peer") ? atPeer : both)(request),
+        "POST /v1/mirrors": both,
         "GET /v1/buckets": names,
         "GET /v1/usage": usage,
       }),
     ]);
-    expect(result.actions.slice(1)).toEqual([{ action: "promote", buckets: ["a", "b"] }]);
-    expect(result.stderr).toMatch(/does not move: d, fresh\n.*'a' is full/);
+    expect(result.actions).toEqual([{ action: "promote", buckets: ["a", "b"] }]);
+    expect(result.stderr).toMatch(/does not move: d\n.*'a' is full/);
     expect(JSON.parse(result.stdout)).toMatchObject({
       mirrors: [{ bucket: "a" }, { bucket: "b" }],
     });
   });
+
+  test.for([
+    ["", 4, /missing here: fresh, half\n.*kv mirror add fresh half.*--local fresh,half/s],
+    [" --local fresh", 4, /missing here: half\n.*--local fresh,half/s],
+    [" --local fresh,half", 0, /does not move: default\n/],
+    [" --force --yes", 0, /nothing to promote/],
+  ] as const)(
+    "kv mirror promote --all%s exits with %d if the source has buckets without a mirror",
+    async ([flags, exitCode, text]) => {
+      const roles = { a: "source", default: null, fresh: null, half: "source", copy: "target" };
+      const atPeer = json({
+        buckets: Object.entries(roles).map(([bucket, role]) => ({ bucket, role })),
+      });
+      const promoted = status({ bucket: "a", ...SOURCE });
+      const result = await mirror(`promote --all${flags}`, [
+        routes({
+          "GET /v1/mirrors": list({ bucket: "a" }),
+          "POST /v1/mirrors": atPeer,
+          "GET /v1/mirrors/a": promoted,
+          "POST /v1/mirrors/a": promoted,
+        }),
+      ]);
+      expect(result).toMatchObject({ exitCode, stderr: expect.stringMatching(text) });
+      expect(JSON.stringify(result.actions).includes('"promote"')).toBe(exitCode === 0);
+    },
+  );
 
   test("a command continues after a bucket has failed, and names that bucket", async () => {
     const result = await mirror("pause a b c", [

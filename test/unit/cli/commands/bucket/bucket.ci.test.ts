@@ -105,3 +105,17 @@ describe("kv bucket restore", () => {
     expect(stderr).toContain(why);
   });
 });
+
+test.for([
+  ["source", /'b' has no mirror.* kv mirror add b --to http:\/\/west\n/],
+  ["two-way", /--to http:\/\/west --two-way\n/],
+  ["target", /^(?!.*mirror)/s],
+] as const)("kv bucket create beside a %s mirror prints %s", async ([role, text]) => {
+  const mirrors = [{ bucket: "a", role, peerUrls: ["http://west"] }];
+  await using node = await FakeNode.open(({ path }) => ({
+    status: 200,
+    body: JSON.stringify(path === "/v1/mirrors" ? { mirrors } : bucket("b", "lww")),
+  }));
+  const { exitCode, stderr } = await kv(["bucket", "create", "b", "-e", node.url]);
+  expect([exitCode, stderr]).toEqual([0, expect.stringMatching(text)]);
+});
