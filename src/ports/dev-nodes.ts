@@ -1,5 +1,8 @@
 import { HEALED, type DevNetwork, type NetworkChange } from "../core/membership/dev-network.ts";
 
+/** A start fails unless the node serves within this time. */
+export const DEV_START_MS_MAX = 60_000;
+
 export const DEV_ACTIONS = ["kill", "pause", "resume", "start"] as const;
 export type DevAction = (typeof DEV_ACTIONS)[number];
 

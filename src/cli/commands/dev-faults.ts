@@ -30,7 +30,8 @@ const NODE_COMMANDS: Readonly<
   },
   start: {
     summary: "start a stopped node",
-    description: "Starts a stopped node on its data.",
+    description:
+      "Starts a stopped node on its data, and waits up to 60 s until it accepts requests.",
     done: "running",
   },
 };

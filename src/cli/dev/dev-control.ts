@@ -1,14 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../../core/errors.ts";
 import { changedNetwork, type DevNetwork } from "../../core/membership/dev-network.ts";
-import type { DevAction, DevNodeView } from "../../ports/dev-nodes.ts";
+import { DEV_START_MS_MAX, type DevAction, type DevNodeView } from "../../ports/dev-nodes.ts";
 import { startedByHand } from "./dev-node.ts";
-import {
-  START_NOTICED_MS,
-  type DevRequest,
-  type FromNode,
-  type NetworkRequest,
-} from "./messages.ts";
+import { type DevRequest, type FromNode, type NetworkRequest } from "./messages.ts";
 import { NetworkControl } from "./network-control.ts";
 import type { Ending, NodeProcess } from "./node-process.ts";
 import { occupiedOf } from "./occupied.ts";
@@ -189,15 +184,21 @@ async function unsupervisedReason({ about, state }: SupervisedNode): Promise<str
   return `${about.id} was started from a terminal, as process ${pid}: stop it there`;
 }
 
-/** Waits until the node serves, at most START_NOTICED_MS. @throws Error if it exits first */
-export async function waitUntilServing(process: NodeProcess): Promise<void> {
+/** Waits until the node serves. @throws Error if it exits first, or takes too long */
+export async function waitUntilServing(
+  process: NodeProcess,
+  timeoutMs: number = DEV_START_MS_MAX,
+): Promise<void> {
   const ended = process.ended.then(async (ending) => {
     const lines = await process.lastLines();
     const why = lines.findLast((line) => line.startsWith(ERROR)) ?? "";
     throw new Error(`${process.about.id} ${ending}. ${why.slice(ERROR.length)}`.trim());
   });
-  const noticed = sleep(START_NOTICED_MS, undefined, { ref: false });
-  await Promise.race([process.serving, ended, noticed]);
+  const late = sleep(timeoutMs, undefined, { ref: false }).then(() => {
+    const { id, logFile } = process.about;
+    throw new Error(`${id} is still starting after ${timeoutMs / 1_000} s: see ${logFile}`);
+  });
+  await Promise.race([process.serving, ended, late]);
 }
 
 /** Why the action is not possible on this node; undefined if it is possible or has no effect. */

@@ -1,9 +1,6 @@
 import type { DevNetwork, NetworkChange } from "../../core/membership/dev-network.ts";
 import type { DevAction, DevNodeView } from "../../ports/dev-nodes.ts";
 
-/** A start fails if the node exits within this time. After it, the request succeeds even if the node is still starting. */
-export const START_NOTICED_MS = 10_000;
-
 /** How long `kv dev` waits for a node to apply a change of the network. A node may be hung, or still starting. */
 export const APPLY_TIMEOUT_MS = 5_000;
 

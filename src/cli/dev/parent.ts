@@ -1,14 +1,13 @@
 import process from "node:process";
 import { KvError } from "../../core/errors.ts";
 import { HEALED, type DevNetwork, type NetworkChange } from "../../core/membership/dev-network.ts";
-import type { DevAction, DevNodes, DevNodeView } from "../../ports/dev-nodes.ts";
 import {
-  APPLY_TIMEOUT_MS,
-  isToNode,
-  START_NOTICED_MS,
-  type FromNode,
-  type ToNode,
-} from "./messages.ts";
+  DEV_START_MS_MAX,
+  type DevAction,
+  type DevNodes,
+  type DevNodeView,
+} from "../../ports/dev-nodes.ts";
+import { APPLY_TIMEOUT_MS, isToNode, type FromNode, type ToNode } from "./messages.ts";
 
 const TIMEOUT_MS = 5_000;
 /** A request expires this long before its timeout, so that `kv dev` cannot begin it after its caller got the failure. */
@@ -45,7 +44,7 @@ export class DevParent implements DevNodes {
   }
 
   async act(node: string, action: DevAction): Promise<() => void> {
-    const timeoutMs = TIMEOUT_MS + (action === "start" ? START_NOTICED_MS : 0);
+    const timeoutMs = TIMEOUT_MS + (action === "start" ? DEV_START_MS_MAX : 0);
     const id = await this.#request(timeoutMs, (it) => ({ ...it, kind: "ask", node, action }));
     return () => this.#send({ kind: "answered", id });
   }

@@ -1,11 +1,11 @@
 import { messageOf } from "../../core/errors.ts";
 import type { DevNetwork, NetworkChange } from "../../core/membership/dev-network.ts";
-import type { DevNodeView } from "../../ports/dev-nodes.ts";
+import { DEV_START_MS_MAX, type DevNodeView } from "../../ports/dev-nodes.ts";
 import { InvalidNemesis, NemesisError } from "./fault-actions.ts";
 
 /** A node responds to a status request within a second, unless it is paused. */
 const STATUS_TIMEOUT_MS = 5_000;
-/** `kv dev` waits up to 10 s for a node to start, or for the nodes to apply a change of the network. */
+/** `kv dev` waits up to 10 s for the nodes to apply a change of the network. */
 const ACTION_TIMEOUT_MS = 20_000;
 
 export interface DevStatus {
@@ -49,7 +49,8 @@ export class DevClient {
 
   async act(endpoint: string, node: string, action: string): Promise<void> {
     const url = new URL(`/v1/dev/${encodeURIComponent(node)}`, endpoint);
-    await this.#request(url, ACTION_TIMEOUT_MS, { action });
+    const timeoutMs = ACTION_TIMEOUT_MS + (action === "start" ? DEV_START_MS_MAX : 0);
+    await this.#request(url, timeoutMs, { action });
   }
 
   async changeNetwork(endpoint: string, change: NetworkChange): Promise<DevNetwork> {

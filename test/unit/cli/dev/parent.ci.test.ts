@@ -1,6 +1,8 @@
 // The IPC channel between a node and the `kv dev` process that started it.
 import { EventEmitter } from "node:events";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { waitUntilServing } from "../../../../src/cli/dev/dev-control.ts";
+import type { NodeProcess } from "../../../../src/cli/dev/node-process.ts";
 import type { DevRequest } from "../../../../src/cli/dev/messages.ts";
 import { DevParent } from "../../../../src/cli/dev/parent.ts";
 import type { DevNodeView } from "../../../../src/ports/dev-nodes.ts";
@@ -51,4 +53,14 @@ test("a request has expired for kv dev by the time that the node reports its tim
   const [request] = channel.sent as DevRequest[];
   // A real timer can fire a millisecond early.
   expect(request?.expiresAt).toBeLessThan(Date.now() - 1);
+});
+
+test("a start fails if the node does not serve in time", async () => {
+  const never = new Promise<never>(() => {});
+  const startOf = (serving: Promise<void>) => {
+    const node = { about: { id: "n3", logFile: "n3.log" }, ended: never, serving };
+    return waitUntilServing(node as unknown as NodeProcess, 1);
+  };
+  await startOf(Promise.resolve());
+  await expect(startOf(never)).rejects.toThrow("n3 is still starting after 0.001 s: see n3.log");
 });
