@@ -43,13 +43,15 @@ export interface TemporaryCluster {
 
 interface TemporaryOptions {
   readonly count: number;
+  /** The client port of the first node. Default: free ports. */
+  readonly port?: number | undefined;
   /** Some faults need nodes that were started for them. */
   readonly faults?: readonly string[] | undefined;
 }
 
 /** Runs local nodes whose peer links pass through proxies, and afterwards removes them with all their files. */
 export async function withTemporaryCluster<T>(
-  { count, faults = [] }: TemporaryOptions,
+  { count, port, faults = [] }: TemporaryOptions,
   { mainFile, signal }: Pick<Shell, "mainFile" | "signal">,
   use: (cluster: TemporaryCluster) => Promise<T>,
 ): Promise<T> {
@@ -66,7 +68,9 @@ export async function withTemporaryCluster<T>(
   try {
     const directory = new DevDirectory(folder);
     const workers = faults.includes(KILL_WORKER.name) ? String(WORKERS) : undefined;
-    const nodes = await planOnFreePorts(directory, count, workers);
+    const plan = (first: number): readonly DevNode[] =>
+      planNodes(directory, { coordinators: 0, nodes: count, port: first, workers });
+    const nodes = await (port === undefined ? planOnFreePorts(plan) : requireFree(plan(port)));
     const ids = nodes.map(({ id }) => id);
     await using proxies = await Proxies.start(ids);
     const { dial } = proxies.placement;
@@ -106,19 +110,27 @@ export async function withTemporaryCluster<T>(
 }
 
 async function planOnFreePorts(
-  directory: DevDirectory,
-  count: number,
-  workers: string | undefined,
+  plan: (port: number) => readonly DevNode[],
 ): Promise<readonly DevNode[]> {
   for (let attempt = 0; attempt < PORT_ATTEMPTS; attempt++) {
-    const port = randomInt(PORT_MIN, PORT_MAX);
-    const nodes = planNodes(directory, { coordinators: 0, nodes: count, port, workers });
-    const addresses = nodes.flatMap(({ listen, member }) =>
-      member === undefined ? [listen] : [listen, member.peerListen],
-    );
-    if ((await busyAddresses(addresses)).length === 0) return nodes;
+    const nodes = plan(randomInt(PORT_MIN, PORT_MAX));
+    if ((await busyPorts(nodes)).length === 0) return nodes;
   }
   throw new CliError(EXIT.internal, `no free loopback ports between ${PORT_MIN} and ${PORT_MAX}`);
+}
+
+async function requireFree(nodes: readonly DevNode[]): Promise<readonly DevNode[]> {
+  const busy = await busyPorts(nodes);
+  if (busy.length === 0) return nodes;
+  const advice = "Choose another --port, or omit it to get free ports.";
+  throw new CliError(EXIT.internal, `cannot listen on port ${busy.join(", ")}`, advice);
+}
+
+async function busyPorts(nodes: readonly DevNode[]): Promise<readonly number[]> {
+  const addresses = nodes.flatMap(({ listen, member }) =>
+    member === undefined ? [listen] : [listen, member.peerListen],
+  );
+  return (await busyAddresses(addresses)).map(({ port }) => port);
 }
 
 function controlOf({ nodes }: DevCluster, proxies: Proxies, clocks: WallClocks): ClusterControl {

@@ -56,6 +56,8 @@ export function checkFlags(flags: RunFlags): void {
       `--faults ${name} needs ${need}. In a checkout of Quorate, use \`npm run jepsen -- run --faults ${name}\``,
     );
   }
+  if (nodes === undefined && flags.port !== undefined)
+    throw usage("--port needs --nodes; select a running cluster with --endpoints");
   if (nodes === undefined) return;
   const unfit = [
     connectionFlags,

@@ -13,6 +13,8 @@ export interface RunFlags extends GlobalFlags {
   readonly nemesis?: string;
   /** The size of a temporary cluster to test instead of the endpoints. */
   readonly nodes?: number;
+  /** The client port of its first node. */
+  readonly port?: number;
   /** The flags on the command line that select a cluster, separated by commas. */
   readonly connectionFlags: string;
   readonly faults?: readonly string[];

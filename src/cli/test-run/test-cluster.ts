@@ -35,7 +35,7 @@ export async function testCluster(flags: RunFlags, modules: Terminal): Promise<n
       `starting a temporary local cluster of ${nodes} node${nodes === 1 ? "" : "s"}`,
     );
     return withTemporaryCluster(
-      { count: nodes, faults: flags.faults },
+      { count: nodes, port: flags.port, faults: flags.faults },
       modules.shell,
       async (cluster) => {
         const plan = await planTest(flags, modules.shell, cluster);

@@ -2,7 +2,7 @@ import { InvalidArgumentError, Option, type Command } from "commander";
 import { FAULT_KINDS } from "../../../test-bench/nemesis/fault-actions.ts";
 import { CHECKOUT_FAULTS, TEST_FAULTS } from "../../../test-bench/nemesis/test-faults.ts";
 import { WORKLOAD_ALIASES, WORKLOAD_NAMES } from "../../../test-bench/workload/workload-names.ts";
-import { NODES_MAX } from "../../dev/dev-node.ts";
+import { NODES_MAX, PEER_PORT_OFFSET } from "../../dev/dev-node.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { typedConnectionFlags } from "../../settings/ineffective-flags.ts";
 import { listOf, wholeNumberOf } from "../../settings/table.ts";
@@ -12,6 +12,7 @@ import type { RunFlags } from "../../test-run/run-flags.ts";
 /** The whole history is checked in memory. */
 const SECONDS_MAX = 3_600;
 const CLIENTS_MAX = 200;
+const FIRST_PORT_MAX = 65_536 - PEER_PORT_OFFSET - NODES_MAX;
 export const REPLICAS_MAX = 7;
 
 const DESCRIPTION = `Runs concurrent clients in a scratch bucket while it injects faults, checks the history of their
@@ -43,6 +44,11 @@ export function addTestRun(group: KvCommand, shell: Shell): void {
     .option("--r <COUNT>", "read quorum (default: a majority)", upTo(REPLICAS_MAX))
     .option("--w <COUNT>", "write quorum (default: a majority)", upTo(REPLICAS_MAX))
     .option("--nodes <COUNT>", "test a temporary local cluster of this size", upTo(NODES_MAX))
+    .option(
+      "--port <PORT>",
+      `with --nodes: client port of the first node; peer ports start ${PEER_PORT_OFFSET} higher (default: free ports)`,
+      upTo(FIRST_PORT_MAX),
+    )
     .option("--nemesis <FILE|dev>", "JSON file of fault commands, or dev for the nodes of kv dev")
     .option(
       "--faults <NAME,…>",

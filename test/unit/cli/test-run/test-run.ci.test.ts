@@ -8,6 +8,7 @@ import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
 test.each([
   ["run --nodes 3", "cannot be combined with --endpoints"],
+  ["run --port 9000", "--port needs --nodes"],
   ["run --faults kill", "need --nemesis, or --nodes"],
   ["run --nemesis dev", "needs a running `kv dev`"],
   [
@@ -46,3 +47,11 @@ test.each(["--nodes 3 --w 1", "--nodes 3 --n 1", "--nodes 1"])(
     expect(stderr).toContain("--faults wipe needs W of 2 or more");
   },
 );
+
+test("kv test run --port names a port that is in use", async () => {
+  await using node = await FakeNode.open(() => "reset");
+  const { port } = new URL(node.url);
+  const { exitCode, stderr } = await kv(["test", "run", "--nodes", "1", "--port", port]);
+  expect(exitCode).toBe(1);
+  expect(stderr).toContain(`cannot listen on port ${port}`);
+});
