@@ -3,7 +3,6 @@ import { hasCode, KvClient } from "quorate-client";
 const local = "http://127.0.0.1:7080,http://127.0.0.1:7081,http://127.0.0.1:7082";
 const kv = new KvClient({ endpoints: process.env.KV_ENDPOINTS ?? local });
 const bucket = "flags";
-await kv.admin.putBucket(bucket, { changes: "on" });
 
 /**
  * The application reads this copy: a lookup costs no request, and works while the cluster is down.

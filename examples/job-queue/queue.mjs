@@ -3,12 +3,11 @@ import { hasCode, KvClient, KvError } from "quorate-client";
 
 const local = "http://127.0.0.1:7080,http://127.0.0.1:7081,http://127.0.0.1:7082";
 const kv = new KvClient({ endpoints: process.env.KV_ENDPOINTS ?? local });
+// With partitionSegments 2, a queue is one partition key, so polling it is a single range read. Claims spread over all
+// nodes.
 const bucket = "job-queue";
-// A queue is one partition key, so polling it is a single range read. Claims spread over all nodes.
-await kv.admin.putBucket(bucket, { mode: "strong", partitionSegments: 2 });
 // A worker stores the result before it deletes the job, so results must not count towards a quota on the queue.
 const results = "job-results";
-await kv.admin.putBucket(results, { mode: "strong" });
 const queue = "pending/default/";
 
 const [command, ...words] = process.argv.slice(2);

@@ -4,7 +4,6 @@ import { KvClient, KvError } from "quorate-client";
 const local = "http://127.0.0.1:7080,http://127.0.0.1:7081,http://127.0.0.1:7082";
 const kv = new KvClient({ endpoints: process.env.KV_ENDPOINTS ?? local });
 const bucket = "elections";
-await kv.admin.putBucket(bucket, { mode: "strong" });
 
 const name = process.argv[2] ?? `process-${process.pid}`;
 const stopping = new AbortController();

@@ -7,7 +7,6 @@ import { createSessionStore } from "quorate-client/express-session";
 const local = "http://127.0.0.1:7080,http://127.0.0.1:7081,http://127.0.0.1:7082";
 const kv = new KvClient({ endpoints: process.env.KV_ENDPOINTS ?? local });
 const bucket = "sessions";
-await kv.admin.putBucket(bucket, { mode: "strong" });
 
 const app = express();
 app.use(

@@ -30,6 +30,10 @@ class Readme {
     onTestFinished(() => assert.deepEqual(this.#lines, [], "some commands did not run"));
   }
 
+  async createBuckets(): Promise<void> {
+    while (this.#lines[0]?.startsWith("./kv bucket create ") === true) await this.run();
+  }
+
   /** Starts the next command, which keeps running, and waits for its first line. */
   async start(): Promise<Subprocess> {
     const line = this.#lines.shift() ?? "";
@@ -72,7 +76,9 @@ export function testExampleApplications(examples: () => string): void {
   afterEach(() => cluster.processes.recoverNodes());
 
   async function readmeOf(name: string): Promise<Readme> {
-    return new Readme(examples(), name, cluster.processes, await freePorts(2));
+    const readme = new Readme(examples(), name, cluster.processes, await freePorts(2));
+    await readme.createBuckets();
+    return readme;
   }
 
   /** Kills the key's first replica, which is its proposer in a strong bucket. */
@@ -206,11 +212,11 @@ export function testExampleApplications(examples: () => string): void {
   test("leader election: in a full bucket, the leader keeps leading and reports once there is room", async () => {
     const bucket = "elections";
     const { client } = cluster;
+    const readme = await readmeOf("leader-election");
     await client.admin.putBucket(bucket, { mode: "strong" });
     await client.delete("report", { bucket });
     await client.put("filler", "x".repeat(2_000), { bucket });
     await client.admin.putBucket(bucket, { mode: "strong", quotaBytes: 1_000 });
-    const readme = await readmeOf("leader-election");
     const ada = await readme.start();
     await ada.waitForOutput(/ada leads without reports: delete keys in 'elections'/);
     await readme.start();
