@@ -172,7 +172,7 @@ export interface ReadResult {
   readonly record?: KvRecord | undefined;
 }
 
-/** Of the {@link WriteEffects}, only `isReplay` is reported in every mode, and the others in strong buckets. */
+/** Of the {@link WriteEffects}, `isReplay` is reported in every mode, `expiresAt` also in `lww`, and the others in `strong`. */
 export interface WriteResult extends WriteEffects {
   /** Identifies the version that was written, by this attempt or by an earlier one that is already known. */
   readonly version: VersionIdentity;

@@ -20,12 +20,13 @@ export async function writeForClient(
   const session = KeySession.of(request, target, modules);
   const plan = writePlanOf(operation, modules);
   try {
-    const { version, acked, isReplay } = await (restoreStart === undefined
+    const { version, acked, isReplay, expiresAt } = await (restoreStart === undefined
       ? write(plan, session?.newest ?? NO_TIMESTAMP, modules)
       : writeRestored(restoreStart, plan, modules));
     return {
       version,
       isReplay,
+      expiresAt,
       context: undefined,
       session: session?.tokenAfterWrite(version, acked),
       quorum: { needed: w, acked, epoch: target.epoch },

@@ -1,7 +1,12 @@
 import { timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
 import { sleep } from "../../ports/clock.ts";
-import { assignPromptly, recordAbove, type WriteModules } from "../quorum/assign-timestamp.ts";
+import {
+  assignPromptly,
+  expiryOf,
+  recordAbove,
+  type WriteModules,
+} from "../quorum/assign-timestamp.ts";
 import { queryTimestamp } from "../quorum/query-timestamp.ts";
 import { checkConnected, replicate, type WritePlan, type Written } from "../quorum/replicate.ts";
 import { announcedAttempt, needsSecondQuery } from "../retries/announce-attempt.ts";
@@ -44,7 +49,10 @@ export async function write(
   // 3. Witnesses are replicas that know the write id, so another attempt has been applied. Complete that one, rather
   // than store the write under a second timestamp.
   const { witnesses } = query;
-  if (witnesses.length > 0) return confirmKnown(plan, { witnesses, attempt }, modules);
+  if (witnesses.length > 0) {
+    const known = await confirmKnown(plan, { witnesses, attempt }, modules);
+    return { ...known, expiresAt: expiryOf(plan, { timestamp: known.version.timestamp, latest }) };
+  }
 
   // 4. Send the record to all N replicas, and wait for W durable acknowledgements. With fewer than W connected, fail
   // now, while the write is certainly not applied.
@@ -57,5 +65,6 @@ export async function write(
   // that it cannot replace them. `hasRival`: a replica has seen its query, even if the client calls this one the first.
   if (attempt !== undefined && (mayBeRetry(plan) || query.hasRival))
     await raiseBarrier(plan, { tag: attempt.tag, stored: { record, timestamp } }, modules);
-  return { version: { timestamp, writeId: plan.identity.writeId }, acked };
+  const expiresAt = expiryOf(plan, { timestamp, latest });
+  return { version: { timestamp, writeId: plan.identity.writeId }, acked, expiresAt };
 }

@@ -159,21 +159,30 @@ export function ttlStartMsOf({ timestamp, latest }: AssignedTimestamp): number {
  * With `leasing`, the TTL is also recorded as a lease, which replicas time on their monotonic clocks, as for a lock.
  */
 export function versionOf(
-  { content, identity, ttlSeconds, bucketTtlSeconds, expiresBy, leasing }: WritePlan,
+  plan: WritePlan,
   assigned: AssignedTimestamp & Pick<Version, "actor">,
   ballot?: Ballot,
 ): Version {
+  const { content, identity, expiresBy, leasing } = plan;
   const { timestamp, actor } = assigned;
+  const expiresAt = expiryOf(plan, assigned);
+  const version = { timestamp, actor, writeId: identity.writeId, content, expiresAt };
+  if (expiresAt === undefined || leasing === undefined) return version;
+  // An inferred lease ends by its own timer alone, so keys with one expiry would not end together.
+  const kind = leasing === "inferred" && expiresBy !== undefined ? "plain" : leasing;
+  return { ...version, lease: leaseOf(version, expiresAt - ttlStartMsOf(assigned), kind, ballot) };
+}
+
+/** When the version that a write stores expires, in Unix milliseconds. */
+export function expiryOf(
+  { content, ttlSeconds, bucketTtlSeconds, expiresBy }: WritePlan,
+  assigned: AssignedTimestamp,
+): number | undefined {
   // A write without content is a delete, and a tombstone has no TTL.
   const seconds = content === undefined ? undefined : (ttlSeconds ?? bucketTtlSeconds);
+  if (seconds === undefined) return undefined;
   const startMs = ttlStartMsOf(assigned);
   // As with any TTL, the version expires after its own timestamp, even if `expiresBy` has passed.
   const msMax = expiresBy === undefined ? Infinity : Math.max(1, expiresBy - startMs);
-  const ms = seconds === undefined ? undefined : Math.min(ttlMsOf(seconds), msMax);
-  const expiresAt = ms === undefined ? undefined : startMs + ms;
-  const version = { timestamp, actor, writeId: identity.writeId, content, expiresAt };
-  if (ms === undefined || leasing === undefined) return version;
-  // An inferred lease ends by its own timer alone, so keys with one expiry would not end together.
-  const kind = leasing === "inferred" && expiresBy !== undefined ? "plain" : leasing;
-  return { ...version, lease: leaseOf(version, ms, kind, ballot) };
+  return startMs + Math.min(ttlMsOf(seconds), msMax);
 }

@@ -71,6 +71,8 @@ export interface WritePlan {
 export interface Written {
   readonly version: VersionIdentity;
   readonly acked: number;
+  /** Of an `lww` write: when the version expires, in Unix milliseconds. */
+  readonly expiresAt?: number | undefined;
   /** Another attempt created the version. */
   readonly isReplay?: true | undefined;
 }
