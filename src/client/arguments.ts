@@ -1,5 +1,6 @@
 import { copyBytes } from "../core/encoding/bytes.ts";
 import { hasPassword, redactUrl } from "../core/redact-url.ts";
+import type { OptionNames } from "./calls/option-names.ts";
 
 /** The type of an option: its description for error messages, and its check. */
 interface Kind {
@@ -85,58 +86,36 @@ const KINDS: ReadonlyMap<string, Kind> = new Map([
 ]);
 
 const NAMES: readonly string[] = [...KINDS.keys()];
+const ALL: OptionNames = { own: NAMES };
 const NONE: readonly string[] = [];
 
 const GUARDS = ["ifMatch", "ifAbsent", "context", "min", "max"] as const;
 
-/** A change feed that ignored one of these would return more than its caller expects. */
-export const LIST_ONLY: readonly string[] = [
-  "delimiter",
-  "start",
-  "end",
-  "reverse",
-  "segment",
-  "limit",
-];
-
-// A write that ignored one of these would do something else than its caller expects. `version` selects the sibling that
-// a get reads, but on a write it looks like a guard.
-const PUT_ONLY = ["ifAbsent", "wait", "lease"];
-export const INCREMENT_ONLY: readonly string[] = ["by", "min", "max"];
-export const UNFIT_FOR_PUT: readonly string[] = ["version", ...INCREMENT_ONLY];
-export const UNFIT_FOR_DELETE: readonly string[] = [...PUT_ONLY, ...UNFIT_FOR_PUT];
-export const UNFIT_FOR_INCREMENT: readonly string[] = ["version", "context", ...PUT_ONLY];
-const UNFIT_FOR_TOUCH = ["context", ...UNFIT_FOR_DELETE];
-/** For writes that name no key: a whole batch, and changes of the configuration. */
-export const KEY_GUARDS: readonly string[] = ["version", ...GUARDS];
-export const UNFIT_FOR_UPDATE: readonly string[] = [
-  "writeId",
-  "isRetry",
-  "context",
-  "ifMatch",
-  ...UNFIT_FOR_DELETE,
-];
-
 /**
- * Accepts the options of other methods too, so that a program can use one options object for all calls.
- * @param unfit options that this method cannot honour and must not silently ignore
+ * @param takes default: the options of all methods, of which only the types are checked
  * @param parts fields of the object that are not options
  * @throws TypeError naming an option that is unknown, unsupported or of the wrong type
  */
-export function checkOptions(options: unknown, unfit = NONE, parts = NONE): void {
+export function checkOptions(options: unknown, takes: OptionNames = ALL, parts = NONE): void {
   checkObject(options);
   for (const name of Object.keys(options)) {
     const value = options[name];
     if (value === undefined || parts.includes(name)) continue;
     const kind = KINDS.get(name);
-    if (kind === undefined) throw unknownOption(name, NAMES);
+    if (kind === undefined) throw unknownOption(name, takes.own);
     if (!kind.fits(value)) {
       throw new TypeError(`the option ${name} takes ${kind.takes}, not ${shown(value)}`);
     }
-    if (unfit.includes(name) && value !== null && value !== false) {
-      throw new TypeError(`this method does not take the option ${name}`);
-    }
+    if (takes.own.includes(name) || takes.shared?.includes(name) === true) continue;
+    if (value !== null && value !== false) throw unfitOption(name, takes.own);
   }
+}
+
+/** For a method that sets these options itself, and leaves the others to another method. @throws TypeError */
+export function checkAbsent(options: unknown, names: readonly string[]): void {
+  checkObject(options);
+  const name = names.find((each) => (options[each] ?? false) !== false);
+  if (name !== undefined) throw new TypeError(`this method does not take the option ${name}`);
 }
 
 /**
@@ -144,7 +123,10 @@ export function checkOptions(options: unknown, unfit = NONE, parts = NONE): void
  * Ignoring it would make the write unconditional just when it needs its condition.
  * @throws TypeError
  */
-export function checkGuards(options: Partial<Record<(typeof GUARDS)[number], unknown>>): void {
+export function checkGuards(
+  options: Partial<Record<(typeof GUARDS)[number] | "bucket", unknown>>,
+): void {
+  checkBucket(options);
   for (const name of GUARDS) {
     if (!(name in options) || (options[name] ?? "") !== "") continue;
     const advice =
@@ -157,8 +139,12 @@ export function checkGuards(options: Partial<Record<(typeof GUARDS)[number], unk
   }
 }
 
-export function checkTouchOptions(options: unknown, parts = NONE): void {
-  checkOptions(options, UNFIT_FOR_TOUCH, parts);
+/** For a write. An undefined bucket is mostly an unset variable, and the write would go to another program's key. */
+export function checkBucket(options: { readonly bucket?: unknown }): void {
+  if (options.bucket === undefined && "bucket" in options)
+    throw new TypeError(
+      "the option bucket must not be undefined: omit it for the bucket 'default'",
+    );
 }
 
 /**
@@ -190,6 +176,11 @@ function checkObject(input: unknown): asserts input is Readonly<Record<string, u
   if (typeof input !== "object" || input === null || Array.isArray(input)) {
     throw new TypeError(`options must be an object, not ${shown(input)}`);
   }
+}
+
+function unfitOption(name: string, known: readonly string[]): TypeError {
+  const advice = `its options are ${known.join(", ")}`;
+  return new TypeError(`this method does not take the option ${name}: ${advice}`);
 }
 
 function unknownOption(name: string, known: readonly string[]): TypeError {

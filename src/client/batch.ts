@@ -12,16 +12,8 @@ import {
   type Refusal,
 } from "./responses/response.ts";
 import { quorumIn, readingOf, resultsOf, writtenOf } from "./responses/batch-results.ts";
-import {
-  checkGuards,
-  checkOptions,
-  checkTouchOptions,
-  INCREMENT_ONLY,
-  shown,
-  UNFIT_FOR_DELETE,
-  UNFIT_FOR_INCREMENT,
-  UNFIT_FOR_PUT,
-} from "./arguments.ts";
+import { checkGuards, checkOptions, shown } from "./arguments.ts";
+import { BATCH_OPTIONS } from "./calls/option-names.ts";
 import { contentOf, type Value } from "./calls/content.ts";
 import type { ReadResult } from "./responses/reading.ts";
 import {
@@ -180,28 +172,16 @@ function tooLarge(limit: string): KvError {
 
 /** The fields of an operation that are not options. */
 const PARTS = ["op", "key", "value"];
-const UNFIT_FOR_BATCHED_PUT = ["wait", ...UNFIT_FOR_PUT];
-const UNFIT_FOR_GET = ["wait", ...INCREMENT_ONLY, "keepTtl", "lease"];
 
 /** @throws TypeError for an unknown operation or option */
 function checkOperation(operation: { readonly op: KeyOperation }): void {
   const { op } = operation;
-  switch (op) {
-    case "get":
-      return checkOptions(operation, UNFIT_FOR_GET, PARTS);
-    case "put":
-      return checkOptions(operation, UNFIT_FOR_BATCHED_PUT, PARTS);
-    case "delete":
-      return checkOptions(operation, UNFIT_FOR_DELETE, PARTS);
-    case "touch":
-      return checkTouchOptions(operation, PARTS);
-    case "increment":
-      return checkOptions(operation, UNFIT_FOR_INCREMENT, PARTS);
-    default:
-      throw new TypeError(
-        `an operation's op must be get, put, delete, touch or increment, not ${shown(op satisfies never)}`,
-      );
+  if (!Object.hasOwn(BATCH_OPTIONS, op)) {
+    throw new TypeError(
+      `an operation's op must be get, put, delete, touch or increment, not ${shown(op)}`,
+    );
   }
+  checkOptions(operation, BATCH_OPTIONS[op], PARTS);
 }
 
 /** Object literals without spreads, because this runs for every row of an import. */

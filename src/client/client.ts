@@ -1,8 +1,8 @@
 import { KvError } from "../core/errors.ts";
 import { refusalOf } from "./responses/response.ts";
 import type { Call } from "./sending/call.ts";
-import { CallRunner } from "./sending/call-runner.ts";
-import { KeyQueue } from "./sending/key-queue.ts";
+import { Sender } from "./sending/sender.ts";
+import { CallOrder } from "./sending/order/call-order.ts";
 import { Admin } from "./admin.ts";
 import { JsonBucket, type JsonBucketOptions } from "./json-bucket.ts";
 import { Failures, subjectOf } from "./failures.ts";
@@ -11,14 +11,8 @@ import {
   checkGuards,
   checkBatchBucket,
   checkOptions,
-  checkTouchOptions,
   copyOfKey,
   copyOfOptions,
-  KEY_GUARDS,
-  UNFIT_FOR_DELETE,
-  UNFIT_FOR_INCREMENT,
-  UNFIT_FOR_PUT,
-  UNFIT_FOR_UPDATE,
 } from "./arguments.ts";
 import {
   GET_ONCE,
@@ -40,6 +34,7 @@ import {
   type UpdateOptions,
   type WatchOptions,
 } from "./calls/call-options.ts";
+import { OPTIONS } from "./calls/option-names.ts";
 import type { BatchOperation, BatchResult, BatchUpdate, BatchUpdateResult } from "./batch.ts";
 import { sendBatch } from "./send-batch.ts";
 import {
@@ -136,7 +131,7 @@ export class KvClient implements AsyncDisposable {
   // error itself, so that the stack trace shows the method and then the application's frames (`Failures.named`).
   readonly #limits: ClientLimits;
   readonly #modules: ClientModules;
-  readonly #runner: CallRunner;
+  readonly #sender: Sender;
   readonly #requests: Requests;
   readonly #updates: KeyUpdates;
   readonly #failures: Failures;
@@ -147,10 +142,10 @@ export class KvClient implements AsyncDisposable {
   /** Buckets, members, rebalances, repair and upgrades. */
   readonly admin: Admin = new Admin(
     (call, options) => {
-      if (call.method !== "GET") checkOptions(options, KEY_GUARDS);
+      checkOptions(options, OPTIONS.request);
       return this[IDEMPOTENT](call, options);
     },
-    (...args) => this.#runner.requestOnce(...args),
+    (...args) => this.#sender.requestOnce(...args),
   );
   /** Aborted by `close`, which ends watches and the waits for locks. */
   readonly #closing = new AbortController();
@@ -165,19 +160,19 @@ export class KvClient implements AsyncDisposable {
     this.#limits = limits;
     this.#increments = new IncrementHistory(this.#limits);
     this.#modules = allModules;
-    this.#runner = new CallRunner({ sites, limits, closing }, allModules);
-    this.#updates = new KeyUpdates(this, this.#runner, allModules);
+    this.#sender = new Sender({ sites, limits, closing }, allModules);
+    this.#updates = new KeyUpdates(this, this.#sender, allModules);
     this.#failures = new Failures({ ...limits, plainErrors: modules.plainErrors === true });
-    const parts = { runner: this.#runner, increments: this.#increments, failures: this.#failures };
+    const parts = { sender: this.#sender, increments: this.#increments, failures: this.#failures };
     this.#requests = new Requests(limits, { ...allModules, ...parts });
     this.#transactions = new Transactions(limits, { ...allModules, ...parts });
     this.#leases = new Leases(closing, {
       ...allModules,
       limits,
       failures: this.#failures,
-      hasSites: this.#runner.hasSites,
+      hasSites: this.#sender.hasSites,
       wallNow: () => Date.now(),
-      perform: async (call) => (await this.#runner.performOwn(call)).value,
+      perform: async (call) => (await this.#sender.performOwn(call)).value,
     });
   }
 
@@ -188,16 +183,10 @@ export class KvClient implements AsyncDisposable {
 
   /** Reads a key. The result's `kind` is `value`, `absent`, or `siblings` (concurrent values for you to merge). */
   async get(key: string | Uint8Array, options: GetOptions = {}): Promise<ReadResult> {
-    const later = this.#requests.postpone("get", key, options);
-    if (later !== undefined) {
-      ({ key, options } = later);
-      await later.turn;
-    }
     const subject = subjectOf("get", key, options);
     try {
       return (await this.#requests.get(key, options)).value;
     } catch (error) {
-      later?.place?.giveUp();
       throw this.#failures.named(error, subject);
     }
   }
@@ -221,6 +210,7 @@ export class KvClient implements AsyncDisposable {
 
   /** Triggers read repair: reads the key from R replicas, and updates those that are stale. */
   async repair(key: string | Uint8Array, options: RepairOptions = {}): Promise<void> {
+    checkOptions(options, OPTIONS.repair);
     const target = targetOf(key, options.bucket, { r: options.r });
     await this.#read(target, options, interpretRepair);
   }
@@ -230,12 +220,14 @@ export class KvClient implements AsyncDisposable {
    * quorum and gives no consistency guarantee. The supplied proxies do not forward it, so the endpoints must be nodes.
    */
   async explain(key: string | Uint8Array, options: CallOptions = {}): Promise<KeyExplanation> {
+    checkOptions(options, OPTIONS.explain);
     const target = targetOf(key, options.bucket, { explain: "" });
     return this.#read(target, options, interpretExplanation);
   }
 
   /** Returns the key's partition and replicas, without querying the replicas. */
   async locate(key: string | Uint8Array, options: CallOptions = {}): Promise<KeyPlacement> {
+    checkOptions(options, OPTIONS.explain);
     const target = targetOf(key, options.bucket, { explain: "placement" });
     return this.#read(target, options, interpretPlacement);
   }
@@ -246,44 +238,32 @@ export class KvClient implements AsyncDisposable {
     value: Value,
     options: PutOptions = {},
   ): Promise<WriteResult> {
-    const later = this.#requests.postpone("put", key, options, value);
-    if (later !== undefined) {
-      ({ key, value, options } = later);
-      await later.turn;
-    }
     const subject = subjectOf("put", key, options);
     try {
-      checkOptions(options, UNFIT_FOR_PUT);
+      checkOptions(options, OPTIONS.put);
       const writing = this.#requests.writing(options);
       if (options.wait === true) return await this.#requests.waitingPut(key, value, writing);
       return writtenResult(await this.#requests.put(key, value, writing), writing.writeId);
     } catch (error) {
-      later?.place?.giveUp();
       throw this.#failures.named(error, subject);
     }
   }
 
   /** Deletes a key by writing a tombstone. Also succeeds if the key is absent; in mode `strong`, see `removed`. */
   async delete(key: string | Uint8Array, options: DeleteOptions = {}): Promise<WriteResult> {
-    const later = this.#requests.postpone("delete", key, options);
-    if (later !== undefined) {
-      ({ key, options } = later);
-      await later.turn;
-    }
     const subject = subjectOf("delete", key, options);
     try {
-      checkOptions(options, UNFIT_FOR_DELETE);
+      checkOptions(options, OPTIONS.delete);
       const writing = this.#requests.writing(options);
       return writtenResult(await this.#requests.delete(key, writing), writing.writeId);
     } catch (error) {
-      later?.place?.giveUp();
       throw this.#failures.named(error, subject);
     }
   }
 
   /**
    * Deletes all keys with a prefix, or those of them from `start` to below `end`, except held leases. It is not atomic:
-   * after a failure or an abort, call it again. A key that is written meanwhile may or may not be deleted.
+   * after a failure or an abort, call it again. A key that another client writes meanwhile may or may not be deleted.
    * @throws TypeError for an empty prefix without `start`, `end` or `all: true`
    */
   deletePrefix(
@@ -294,7 +274,9 @@ export class KvClient implements AsyncDisposable {
     const batches = this.#limits.autoBatch
       ? { batch: this.batch.bind(this), mintWriteId }
       : undefined;
-    return deletePrefix(prefix, options, { client: this, now, sleep, batches });
+    const { timeoutMs, ordered } = this.#limits;
+    const order = ordered ? { sender: this.#sender, timeoutMs } : undefined;
+    return deletePrefix(prefix, options, { client: this, now, sleep, batches, order });
   }
 
   /**
@@ -304,7 +286,7 @@ export class KvClient implements AsyncDisposable {
   async touch(key: string | Uint8Array, options: TouchOptions): Promise<TouchResult> {
     const subject = subjectOf("touch", key, options);
     try {
-      checkTouchOptions(options);
+      checkOptions(options, OPTIONS.touch);
       const writing = this.#requests.writing(options);
       return touchResult(await this.#requests.touch(key, writing), writing.writeId);
     } catch (error) {
@@ -323,7 +305,7 @@ export class KvClient implements AsyncDisposable {
   ): Promise<IncrementResult> {
     const subject = subjectOf("increment", key, options);
     try {
-      checkOptions(options, UNFIT_FOR_INCREMENT);
+      checkOptions(options, OPTIONS.increment);
       const writing = this.#requests.writing(options);
       return incrementResult(await this.#requests.increment(key, writing), writing.writeId);
     } catch (error) {
@@ -352,12 +334,12 @@ export class KvClient implements AsyncDisposable {
     merge: Merge<Value>,
     options: UpdateOptions = {},
   ): Promise<WriteResult | undefined> {
-    checkOptions(options, UNFIT_FOR_UPDATE);
+    checkOptions(options, OPTIONS.update);
     checkGuards(options as PutOptions);
     const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
     const run = () => this.#updates.run(key, merge, options, timeoutMs);
     const subject = subjectOf("update", key, options);
-    return this.#failures.naming(subject, () => this.#runner.operation(run));
+    return this.#failures.naming(subject, () => this.#sender.operation(run));
   }
 
   /** Starts a transaction on keys of `strong` buckets: add checks and writes, and then call `commit`. */
@@ -467,10 +449,10 @@ export class KvClient implements AsyncDisposable {
     operations: readonly (BatchOperation<Value> | BatchUpdate)[],
     options: RequestOptions = {},
   ): Promise<readonly (BatchResult | BatchUpdateResult)[]> {
-    checkOptions(options, KEY_GUARDS);
+    checkOptions(options, OPTIONS.request);
     checkBatchBucket(operations, options);
     const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
-    const modules = { ...this.#modules, runner: this.#runner, increments: this.#increments };
+    const modules = { ...this.#modules, sender: this.#sender, increments: this.#increments };
     const { signal } = options;
     const send = () => sendBatch(operations, { timeoutMs, signal }, modules);
     return this.#failures.naming({ operation: "batch", signal }, send);
@@ -508,9 +490,10 @@ export class KvClient implements AsyncDisposable {
   listPage(options: ListOptions & WithMetadata): Promise<MetadataPage>;
   listPage(options?: ListOptions): Promise<ListPage>;
   async listPage(options: ListOptions = {}): Promise<ListPage> {
+    checkOptions(options, OPTIONS.list);
     const fetch = (page: ListOptions) => this.#read(listTargetOf(page), page, interpreterOf(page));
     return this.#failures.naming(subjectOf("list", undefined, options), () =>
-      this.#runner.hasSites ? this.#listings.page(options, fetch) : fetch(options),
+      this.#sender.hasSites ? this.#listings.page(options, fetch) : fetch(options),
     );
   }
 
@@ -550,6 +533,7 @@ export class KvClient implements AsyncDisposable {
   ): Promise<ChangesPage<ChangedValue>>;
   changesPage(bucket: string, options?: ChangesPageOptions): Promise<ChangesPage>;
   async changesPage(bucket: string, options: ChangesPageOptions = {}): Promise<ChangesPage> {
+    checkOptions(options, OPTIONS.changesPage);
     const call = changesCall(bucket, options);
     const { waitMs = 0, timeoutMs = this.#limits.timeoutMs } = options;
     const send = (signal: AbortSignal | undefined): Promise<ChangesPage> =>
@@ -563,7 +547,7 @@ export class KvClient implements AsyncDisposable {
 
   /** Internal: the body of a path at this endpoint. Not retried. */
   [GET_ONCE](endpoint: string, path: string, options: RequestOptions): Promise<Uint8Array> {
-    return this.#runner.requestOnce(endpoint, path, options, (response) => {
+    return this.#sender.requestOnce(endpoint, path, options, (response) => {
       if (response.status !== 200) throw refusalOf(response).error;
       return response.body;
     });
@@ -584,12 +568,14 @@ export class KvClient implements AsyncDisposable {
 
   /** Internal. An adapter gets the default limits if its client is a wrapper or comes from another package. */
   static [ADAPTER_HOST](client: KvClient): AdapterHost {
-    const isOwn = #runner in client;
+    const isOwn = #sender in client;
     const limits = isOwn ? client.#limits : limitsOf({ endpoints: [] });
-    const queue = isOwn ? client.#runner.newKeyQueue() : new KeyQueue(limits, MODULES);
+    const order = isOwn
+      ? client.#sender.newOrder()
+      : new CallOrder(limits, { now: MODULES.now, stalledSince: () => undefined });
     const { timeoutMs } = limits;
     return {
-      runInOrder: (key, access, task) => queue.run(key, { access, timeoutMs }, task),
+      runInOrder: (path, access, task) => order.run([{ path, access }], { timeoutMs }, task),
       deletePrefix: (prefix, options, adapter) =>
         deletePrefix(prefix, options, { client, now: MODULES.now, sleep: MODULES.sleep, adapter }),
       operations: isOwn ? client.#adapterOperations : new Set(),
@@ -602,8 +588,8 @@ export class KvClient implements AsyncDisposable {
     const released = this.#leases.close();
     if (hasHolders) await released;
     if (this.#adapterOperations.size > 0) await Promise.allSettled(this.#adapterOperations);
-    await Promise.all([released, this.#runner.drain()]);
-    await this.#runner.disconnect();
+    await Promise.all([released, this.#sender.drain()]);
+    await this.#sender.disconnect();
   }
 
   async *#observe<T>(
@@ -635,7 +621,6 @@ export class KvClient implements AsyncDisposable {
     call: Omit<Call<T>, "writeId" | "timeoutMs" | "signal" | "session">,
     options: RequestOptions & Pick<Call<T>, "session">,
   ): Promise<T> {
-    checkOptions(options);
     return (await this.#requests.idempotent(call, options)).value;
   }
 }

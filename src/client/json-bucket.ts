@@ -1,7 +1,7 @@
 import { parseBucketName } from "../core/ids.ts";
 import {
   checkNames,
-  checkOptions,
+  checkAbsent,
   checkWord,
   copyOfKey,
   copyOfOptions,
@@ -153,7 +153,7 @@ export class JsonBucket<T = unknown> {
     entry: Pick<JsonEntry<T>, "etag" | "lease"> | undefined,
     options: Omit<InBucket<PutOptions>, "ifMatch" | "ifAbsent"> = {},
   ): Promise<WriteResult> {
-    checkOptions(options, ["ifMatch", "ifAbsent"]);
+    checkAbsent(options, ["ifMatch", "ifAbsent"]);
     if (entry !== undefined && typeof entry?.etag !== "string")
       throw new TypeError(`putIfUnchanged takes the result of getEntry, not ${shown(entry)}`);
     const condition =
@@ -173,7 +173,7 @@ export class JsonBucket<T = unknown> {
   ): Promise<DeletePrefixResult> {
     const { all, dryRun, onProgress } = options;
     const own = { all, dryRun, onProgress };
-    const scoped = this.#scoped(copyOfOptions(options), Object.keys(own));
+    const scoped = this.#scoped(copyOfOptions(options));
     return this.#client.deletePrefix(prefix, { ...scoped, ...own });
   }
 
@@ -182,7 +182,7 @@ export class JsonBucket<T = unknown> {
   }
 
   async touch(key: Key, options: InBucket<TouchOptions>): Promise<TouchResult> {
-    return this.#client.touch(key, this.#scoped(options, ["ttlSeconds"]));
+    return this.#client.touch(key, this.#scoped(options));
   }
 
   /**
@@ -267,7 +267,7 @@ export class JsonBucket<T = unknown> {
   }
 
   async *#changes(options: InBucket<ChangesOptions>): AsyncGenerator<JsonChange<T>, void> {
-    checkOptions(options, FIXED);
+    checkAbsent(options, FIXED);
     for await (const change of this.#client.changes(this.name, { ...options, values: true })) {
       const { key, etag, writeId, lastModified, deleted, expired, cursor } = change;
       const contents =
@@ -278,11 +278,8 @@ export class JsonBucket<T = unknown> {
     }
   }
 
-  #scoped<Options extends object>(
-    options: Options,
-    unchecked?: readonly string[],
-  ): Options & { bucket: string } {
-    checkOptions(options, FIXED, unchecked);
+  #scoped<Options extends object>(options: Options): Options & { bucket: string } {
+    checkAbsent(options, FIXED);
     return { ...spreadable(options), bucket: this.name };
   }
 

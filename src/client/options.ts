@@ -43,7 +43,7 @@ export interface ClientOptions {
   readonly endpointRestMs?: number;
   /** How long connections are used before they are replaced, so that a change in DNS takes effect. Default 300,000. */
   readonly connectionAgeMaxMs?: number;
-  /** Sends concurrent `get`, `put` and `delete` calls together as batch requests. Default true. */
+  /** Sends concurrent `get`, `put`, `delete` and `increment` calls together as batch requests. Default true. */
   readonly autoBatch?: boolean | undefined;
   /** Sends a call to the nearest endpoints that store its key, if the endpoints are cluster members. Default true. */
   readonly tokenAware?: boolean | undefined;
@@ -51,7 +51,7 @@ export interface ClientOptions {
   readonly discoverNodes?: boolean | undefined;
   /**
    * Applies the calls on each key in the order in which they were made, even if they are not awaited. With false,
-   * concurrent writes of one key are faster, and take effect in any order. Default true.
+   * concurrent writes of one key are all sent, and take effect in any order. Default true.
    */
   readonly ordered?: boolean | undefined;
   /**
@@ -76,10 +76,10 @@ export interface ClientOptions {
   readonly bytesInFlightMax?: number;
   /**
    * Maximum calls queued in the client; further calls fail with `overloaded`. Queueing does not count towards a call's
-   * timeout, unless no endpoint responds at all for that long. Default 250,000, which takes about 1 GB.
+   * timeout, unless no endpoint responds at all for that long. Default 250,000, of about 2 KB each.
    */
   readonly waitingMax?: number;
-  /** Maximum concurrent watches per endpoint, and separately lock waiters. Each uses a connection. Default 1,000. */
+  /** Maximum concurrent watches per endpoint, and separately lock waiters. Each uses a connection. Default 10,000, as a node allows. */
   readonly watchesMax?: number;
   /** Maximum size of a response body. Default 64 MiB. */
   readonly responseBytesMax?: number;
@@ -142,7 +142,7 @@ const LIMITS: Required<Omit<ClientOptions, Unlimited>> = {
   connectionsMax: 64,
   bytesInFlightMax: 8 * MiB,
   waitingMax: 250_000,
-  watchesMax: 1_000,
+  watchesMax: 10_000,
   responseBytesMax: 64 * MiB,
 };
 const NAMES = [

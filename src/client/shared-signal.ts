@@ -1,4 +1,5 @@
 import { setMaxListeners } from "node:events";
+import { TurnoverMap } from "../core/limits/turnover-map.ts";
 
 /** Adds an abort listener, and disables Node.js's leak warning at 11 listeners: many calls may share one signal. */
 export function onAbort(signal: AbortSignal, listener: () => void): void {
@@ -58,7 +59,7 @@ interface Group<T> {
  * because Node.js compares each new listener with all existing ones.
  */
 export class SignalGroups<T> {
-  readonly #groups = new Map<AbortSignal, Group<T>>();
+  readonly #groups = new TurnoverMap<AbortSignal, Group<T>>();
   readonly #end: (item: T, reason: unknown) => void;
 
   constructor(end: (item: T, reason: unknown) => void) {

@@ -102,8 +102,8 @@ export const AREAS: readonly Area[] = [
       "client/leases/registrations.ts",
       "client/responses/routing.ts",
       "client/sending/bounded-waits.ts",
-      "client/sending/call-runner.ts",
-      "client/sending/key-queue.ts",
+      "client/sending/order/call-order.ts",
+      "client/sending/sender.ts",
     ],
     tests: [
       "unit/client/calls/",

@@ -99,6 +99,11 @@ export class KeySpace {
     return this.#order.run(idOf(key), "write", () => task(this.#requests(key)));
   }
 
+  /** For a put of a stream. No operation waits for it: it takes its place in the client's order when the stream has ended. */
+  stream<T>(key: string, task: (requests: KeyRequests) => Promise<T>): Promise<T> {
+    return task(this.#requests(key));
+  }
+
   /** Like {@link write}, but skipped if the next operation on the key is an overwrite that is already waiting. */
   overwrite(key: string, task: (requests: KeyRequests) => Promise<unknown>): Promise<void> {
     return this.#order.overwrite(idOf(key), () => task(this.#requests(key)));

@@ -1,5 +1,6 @@
 import type { KvClient, Value } from "../client.ts";
 import { copyOfValue } from "../calls/copies.ts";
+import { isStream } from "../calls/content.ts";
 import {
   checkTtlOption,
   KeySpace,
@@ -63,8 +64,8 @@ export function quorateDriver(options: QuorateDriverOptions): QuorateDriver {
     const { value: copy, contentType } = copyOfValue(value);
     const put = (requests: KeyRequests): Promise<unknown> =>
       requests.put(copy, { contentType, ttlSeconds });
-    // A raw value is never skipped, because it may be a stream that must be consumed.
-    await (typeof value === "string" ? keys.overwrite(key, put) : keys.write(key, put));
+    if (isStream(value) && !(value instanceof Blob)) await keys.stream(key, put);
+    else await (typeof value === "string" ? keys.overwrite(key, put) : keys.write(key, put));
   };
   // unstorage calls these functions without `this`.
   return {

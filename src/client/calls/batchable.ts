@@ -95,7 +95,7 @@ export function batchableWrite(
   };
 }
 
-/** An increment shares a request only with the calls on its own counter, which would otherwise wait for it one by one. */
+/** Like {@link batchableRead}, for an increment. */
 export function batchableIncrement(
   input: Key,
   { options, writeId, timeoutMs }: Writing<IncrementOptions>,
@@ -108,7 +108,7 @@ export function batchableIncrement(
   const key64 = base64url(typeof input === "string" ? textBytes(input) : input);
   const attempt = isRetry ? 2 : 1;
   return {
-    group: undefined,
+    group: `increment ${bucket} ${timeoutMs}`,
     concurrency: concurrencyOfIncrement({ by, min, max, ttlSeconds: ttl }),
     key: key64,
     bytes: key64.length,

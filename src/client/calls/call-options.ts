@@ -1,5 +1,5 @@
 import type { Durability } from "../../core/buckets/bucket.ts";
-import type { Postponed, SharedStart } from "../sending/call.ts";
+import type { SharedStart } from "../sending/call.ts";
 import type { Value } from "./content.ts";
 import type { SiblingContent } from "../responses/reading.ts";
 import type { Session } from "../session.ts";
@@ -9,8 +9,6 @@ export type QuorumChoice = number | "one" | "quorum" | "all";
 
 /** Internal option through which the reads and writes of one `update` share a deadline. */
 export const SHARED_START = Symbol("course");
-/** Internal option of a call that starts from the backlog. */
-export const POSTPONED = Symbol("postponed");
 /** Internal option through which `kv backup restore` sends `restoreStart`. */
 export const RESTORE_START = Symbol("restore start");
 /** Internal option through which `kv` sends `expiresBy`. */
@@ -28,8 +26,6 @@ export const IDEMPOTENT = Symbol("idempotent");
 export interface RequestOptions {
   /** @internal */
   readonly [SHARED_START]?: SharedStart | undefined;
-  /** @internal */
-  readonly [POSTPONED]?: Postponed | undefined;
   readonly timeoutMs?: number | undefined;
   /** Aborts the call, which rejects with the signal's reason. A write that is in flight may still be applied. */
   readonly signal?: AbortSignal | undefined;

@@ -4,7 +4,7 @@ import { jsonObject, refusalOf, type HttpResponse, type Refusal } from "../respo
 import { readable, type HasNone } from "../responses/readable.ts";
 import type { Conflict, Found } from "../responses/reading.ts";
 import { contentsIn, type Contents } from "../responses/value-fields.ts";
-import { checkOptions, checkWord, LIST_ONLY } from "../arguments.ts";
+import { checkWord } from "../arguments.ts";
 import type { Call } from "../sending/call.ts";
 import type { ChangesPageOptions } from "./call-options.ts";
 import { keyOf } from "./list-page.ts";
@@ -49,7 +49,6 @@ export function changesCall(
   bucket: string,
   options: ChangesPageOptions,
 ): Omit<Call<ChangesPage>, "writeId" | "timeoutMs" | "signal"> {
-  checkOptions(options, LIST_ONLY);
   const { values, waitMs } = options;
   return {
     method: "GET",

@@ -11,6 +11,7 @@ import {
 import { checkOptions, spreadable } from "../arguments.ts";
 import type { IncrementOptions, RefundOptions } from "./call-options.ts";
 import type { EarlierAttempts } from "./increment-history.ts";
+import { OPTIONS } from "./option-names.ts";
 import { writeCall, type Identity, type Writing } from "./write-call.ts";
 
 export type IncrementResponse = Omit<Counted, "writeId" | "attempts"> | Limited;
@@ -32,6 +33,8 @@ export function incrementCall(
       ...(after !== undefined && { "kv-after": after }),
     },
     isRetry,
+    overwrites: undefined,
+    batchable: undefined,
     interpret: interpretIncrement,
   };
 }
@@ -50,7 +53,7 @@ export function incrementResult(
  * @throws TypeError
  */
 export function refundIncrement(options: RefundOptions): IncrementOptions {
-  checkOptions(options, ["min"]);
+  checkOptions(options, OPTIONS.refund);
   const { by = 1 } = options;
   if (!(by > 0)) throw new TypeError(`a refund's option by takes a positive integer, not ${by}`);
   // The options may be shared with the increment, whose `max` must not reject a refund.

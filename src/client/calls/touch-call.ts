@@ -11,7 +11,8 @@ export function touchCall(
   { options, ...identity }: Writing<TouchOptions>,
 ): Call<TouchResponse> & Identity {
   const call = writeCall(key, { options, ...identity }, { ttl: touchTtlOf(options) ?? "none" });
-  return { ...call, method: "PATCH", interpret: interpretTouch };
+  const overwrites = call.overwrites && "maybe";
+  return { ...call, method: "PATCH", overwrites, batchable: undefined, interpret: interpretTouch };
 }
 
 /** Completes the result of a touch with what only the client knows. */

@@ -1,8 +1,7 @@
 import type { WriteId } from "../../core/ids.ts";
-import type { Call } from "../sending/call.ts";
+import type { Call, Overwrites } from "../sending/call.ts";
 import {
   EXPIRES_BY,
-  POSTPONED,
   RESTORE_START,
   SHARED_START,
   UNLESS_LEASE,
@@ -25,7 +24,10 @@ export interface Identity {
 /** A write's options, with its write id and timeout. */
 export type Writing<Options> = Identity & { readonly options: Options };
 /** A call that its maker may still extend. */
-interface Draft extends Omit<WriteCall, "batchable"> {
+export interface Draft extends WriteCall {
+  batchable: WriteCall["batchable"];
+  mergeable: WriteCall["mergeable"];
+  overwrites: Overwrites;
   method: WriteCall["method"];
   body: WriteCall["body"];
   readonly headers: Record<string, string>;
@@ -47,7 +49,28 @@ export function putCall(key: Key, value: unknown, writing: Writing<PutOptions>):
   if (contentType !== undefined) call.headers["content-type"] = contentType;
   if (contentEncoding !== undefined) call.headers["content-encoding"] = contentEncoding;
   if (options.ifAbsent === true) call.headers["if-none-match"] = "*";
+  if (options.ifAbsent === true || keepTtl !== undefined) call.overwrites &&= "maybe";
+  if (call.overwrites === "always" && isMergeable(options)) {
+    const answersGets = options.w === undefined && options.durability === undefined;
+    call.mergeable = { op: "put", ttlSeconds, answersGets };
+  }
   return call;
+}
+
+/** A put under the caller's own write id may have been applied long ago. */
+function isMergeable(options: PutOptions): boolean {
+  const { writeId, isRetry, session, lease, wait } = options;
+  const isInternal = options[SHARED_START] ?? options[RESTORE_START] ?? options[EXPIRES_BY];
+  return (writeId ?? session ?? isInternal) === undefined && !isRetry && !lease && !wait;
+}
+
+/** What a put or delete with these conditions does to a later value. */
+export function overwritesOf(
+  { ifMatch, context }: { readonly ifMatch?: unknown; readonly context?: unknown },
+  dependsOnValue: boolean,
+): Overwrites {
+  if (context !== undefined || (ifMatch !== undefined && ifMatch !== "*")) return undefined;
+  return dependsOnValue || ifMatch !== undefined ? "maybe" : "always";
 }
 
 export function deleteCall(key: Key, writing: Writing<DeleteOptions>): Draft {
@@ -76,8 +99,10 @@ export function writeCall(
     timeoutMs,
     signal,
     sharedStart: options[SHARED_START],
-    postponed: options[POSTPONED],
     session,
+    overwrites: overwritesOf(options, options[UNLESS_LEASE] === true),
+    mergeable: undefined,
+    batchable: undefined,
     interpret: interpretWrite,
   };
 }

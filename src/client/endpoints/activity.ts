@@ -1,3 +1,5 @@
+import { TurnoverMap } from "../../core/limits/turnover-map.ts";
+
 /** Assumed until the first response, whose connection may need a look-up and a handshake with a distant host. */
 const LATENCY_MS_START = 100;
 /** The weight of a new sample, as for TCP's smoothed round-trip time. */
@@ -13,25 +15,31 @@ export interface PendingAttempt {
 
 /** The attempts in flight at one endpoint, and how it has been responding. */
 export class Activity {
-  readonly pending: Set<PendingAttempt> = new Set();
   /** How many of them are due. */
   due = 0;
   /** Whether any part of a response has arrived since the silence detector last looked. */
   wasHeard = false;
+  readonly #pending = new TurnoverMap<PendingAttempt, true>();
   #latencyMs: number | undefined;
+
+  get pending(): readonly PendingAttempt[] {
+    return Array.from(this.#pending.entries(), ([attempt]) => attempt);
+  }
 
   get latencyMs(): number {
     return this.#latencyMs ?? LATENCY_MS_START;
   }
 
   begin(attempt: PendingAttempt): void {
-    this.pending.add(attempt);
+    this.#pending.set(attempt, true);
     if (attempt.isDue) this.due += 1;
   }
 
   /** @param latencyMs undefined if there was no response */
   end(attempt: PendingAttempt, latencyMs: number | undefined): void {
-    if (!this.pending.delete(attempt) || !attempt.isDue) return;
+    if (this.#pending.get(attempt) === undefined) return;
+    this.#pending.delete(attempt);
+    if (!attempt.isDue) return;
     this.due -= 1;
     if (latencyMs === undefined) return;
     this.#latencyMs ??= latencyMs;

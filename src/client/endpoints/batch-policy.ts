@@ -7,7 +7,6 @@ const READS_AVERAGED = 16;
 export class BatchPolicy {
   readonly #now: () => number;
   #suspendedUntil = -Infinity;
-  #orderSuspendedUntil = -Infinity;
   #readBytes = 0;
 
   constructor(now: () => number) {
@@ -17,16 +16,6 @@ export class BatchPolicy {
   allows(kind: "reads" | "writes"): boolean {
     if (kind === "reads" && this.#readBytes > READ_BYTES_MAX) return false;
     return this.#suspendedUntil <= this.#now();
-  }
-
-  /** Whether batches may have the parameter `ordered`. */
-  get takesOrder(): boolean {
-    return this.#orderSuspendedUntil <= this.#now();
-  }
-
-  /** A node of 0.11.0 rejects that parameter, and runs all operations concurrently. */
-  suspendOrder(ms: number): void {
-    this.#orderSuspendedUntil = this.#now() + ms;
   }
 
   /** The endpoint does not take batches. That may change, for example when its proxy is reconfigured. */

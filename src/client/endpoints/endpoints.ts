@@ -1,4 +1,5 @@
 import dns from "node:dns";
+import process from "node:process";
 import { KvError } from "../../core/errors.ts";
 import { HostLookups } from "../../core/host-lookups.ts";
 import { CLUSTER_HEADER } from "../../core/node-routes.ts";
@@ -95,6 +96,7 @@ export class EndpointSet {
   readonly #random: () => number;
   #next: number;
   #isClosed = false;
+  #hasWarnedOfWatches = false;
 
   constructor(
     {
@@ -175,6 +177,13 @@ export class EndpointSet {
    */
   readonly #closeUntrusted = (waitedMs: number): void => {
     for (const pool of this.#pools) pool.closeIdle(Math.min(waitedMs / 2, TRUSTED_IDLE_MS_MAX));
+  };
+
+  readonly #warnOfWatches = (): void => {
+    if (this.#hasWarnedOfWatches) return;
+    this.#hasWarnedOfWatches = true;
+    const warning = `more than ${this.#limits.watchesMax} watches or lock waiters use one endpoint (watchesMax), so the others learn of changes late: raise that option, or follow a prefix with changes()`;
+    process.emitWarning(warning, { code: "QUORATE_WATCHES_MAX" });
   };
 
   /** Prefers endpoints that this call has not tried, and among those the ones that are not in cooldown or rate-limited. */
@@ -370,11 +379,15 @@ export class EndpointSet {
     const { responseBytesMax } = this.#limits;
     const poolOf = (
       connectionsMax: number,
-      { isBackground = false, onBroken = this.#closeUntrusted } = {},
+      { isBackground = false, onBroken = this.#closeUntrusted, holdsLongPolls = false } = {},
     ): Pool => {
       const pool = new Pool(
         { url, tls, responseBytesMax, connectionsMax, isBackground },
-        { lookups: this.#lookups, onBroken },
+        {
+          lookups: this.#lookups,
+          onBroken,
+          onFull: holdsLongPolls ? this.#warnOfWatches : undefined,
+        },
       );
       this.#pools.add(pool);
       return pool;
@@ -382,8 +395,8 @@ export class EndpointSet {
     const { connectionsMax, watchesMax } = this.#limits;
     return {
       pool: poolOf(connectionsMax),
-      watchPool: poolOf(watchesMax),
-      waiterPool: poolOf(watchesMax),
+      watchPool: poolOf(watchesMax, { holdsLongPolls: true }),
+      waiterPool: poolOf(watchesMax, { holdsLongPolls: true }),
       priorityPool: poolOf(PRIORITY_CONNECTIONS_MAX),
       probePool: poolOf(PROBE_CONNECTIONS_MAX, { isBackground: true }),
       distancePool: poolOf(1, { isBackground: true, onBroken: () => {} }),

@@ -98,7 +98,7 @@ export class HealthChecks {
   async #compare(suspect: Endpoint, silence: Silence): Promise<void> {
     const { activity } = suspect;
     const from = now();
-    const bytes = [...activity.pending].reduce((sum, attempt) => sum + attempt.bytes, 0);
+    const bytes = activity.pending.reduce((sum, attempt) => sum + attempt.bytes, 0);
     const uploadMs = Math.min(bytes / UPLOAD.bytesPerMs, UPLOAD.msMax);
     let verdict: "silent" | "isolated" | "alive" = "silent";
     let hasServingWitness = false;

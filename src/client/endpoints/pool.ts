@@ -21,6 +21,8 @@ interface PoolModules {
   readonly lookups: HostLookups;
   /** Called when a connection that used to work has left a request without a response for this long. */
   readonly onBroken: (waitedMs: number) => void;
+  /** Called when a request must wait, because all connections are in use. */
+  readonly onFull?: (() => void) | undefined;
 }
 
 /** A request that needs a connection. It must pass that to {@link Pool.release} or {@link Pool.discard}. */
@@ -35,6 +37,7 @@ export class Pool {
   readonly onBroken: PoolModules["onBroken"];
   readonly #options: PoolOptions;
   readonly #lookups: HostLookups;
+  readonly #onFull: PoolModules["onFull"];
   readonly #connector: undici.buildConnector.connector;
   readonly #all = new Set<Connection>();
   /** The most recently used comes last. */
@@ -43,7 +46,8 @@ export class Pool {
   readonly #waiting = new Set<Borrower>();
   #onClosed: (() => void) | undefined;
 
-  constructor(options: PoolOptions, { lookups, onBroken }: PoolModules) {
+  constructor(options: PoolOptions, { lookups, onBroken, onFull }: PoolModules) {
+    this.#onFull = onFull;
     this.isBackground = options.isBackground;
     this.onBroken = onBroken;
     this.#options = options;
@@ -63,7 +67,10 @@ export class Pool {
   acquire(borrower: Borrower): void {
     if (this.#onClosed !== undefined) borrower.fail(new Error("the client is closed"));
     else if (this.#hasCapacity()) this.#lend(borrower);
-    else this.#waiting.add(borrower);
+    else {
+      this.#waiting.add(borrower);
+      this.#onFull?.();
+    }
   }
 
   stopWaiting(borrower: Borrower): void {

@@ -1,4 +1,4 @@
-import { checkNames, checkOptions, shown } from "../arguments.ts";
+import { checkBucket, checkNames, checkOptions, shown } from "../arguments.ts";
 import type { KvError } from "../../core/errors.ts";
 import type { Value } from "../calls/content.ts";
 
@@ -36,6 +36,7 @@ export const LEASE_OPTIONS = [...OBSERVE_OPTIONS, "ttlSeconds", "timeoutMs", "on
 /** @throws TypeError for an option that is not among `names` or has the wrong type; RangeError for the lease length */
 export function checkLeaseOptions(options: LockOptions, names: readonly string[]): void {
   checkNames(options, names);
+  if (names.includes("ttlSeconds")) checkBucket(options);
   const { onRetry, ...others } = options;
   checkOptions({ ...others, value: undefined });
   if (onRetry !== undefined && typeof onRetry !== "function")

@@ -1,3 +1,4 @@
+import { DEFAULT_BUCKET } from "../../core/buckets/bucket.ts";
 import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
 import type { BatchOperation, BatchResult } from "../batch.ts";
 import type { DeleteOptions, RequestOptions } from "../calls/call-options.ts";
@@ -39,7 +40,7 @@ export async function deleteInBatches(
 
 async function deleteBatch(
   keys: readonly Key[],
-  { bucket, w, durability, timeoutMs, signal }: Options,
+  { bucket = DEFAULT_BUCKET, w, durability, timeoutMs, signal }: Options,
   { batch, mintWriteId }: BatchModules,
 ): Promise<readonly Undeleted[]> {
   const deletes = keys.map(

@@ -3,6 +3,7 @@ import { compareBytes, utf8 } from "../../core/encoding/bytes.ts";
 import { KvError, type ErrorData } from "../../core/errors.ts";
 import { BATCH_ITEMS_MAX } from "../../core/limits/batch-limits.ts";
 import {
+  checkBucket,
   checkNames,
   checkOptions,
   copyOfKey,
@@ -15,12 +16,16 @@ import {
   UNLESS_LEASE,
   type CallOptions,
   type DeleteOptions,
+  type GetOptions,
   type ListOptions,
   type QuorumChoice,
   type RequestOptions,
 } from "../calls/call-options.ts";
 import type { KeyMetadata, KeyValue } from "../calls/list-page.ts";
 import type { ClientModules } from "../options.ts";
+import type { ReadResult } from "../responses/reading.ts";
+import type { Sender } from "../sending/sender.ts";
+import { EarlyDeletes } from "./early-deletes.ts";
 import { deleteInBatches, type BatchModules } from "./batched-deletes.ts";
 import { failedWith, isKvError, paced, type Page, type ScanModules } from "./scan.ts";
 import { SpaceWait } from "./space-wait.ts";
@@ -92,11 +97,14 @@ export interface Adapting {
 interface DeletePrefixModules extends ScanModules, Pick<ClientModules, "now"> {
   readonly client: ScanModules["client"] & {
     readonly admin: { bucket(name: string, options: RequestOptions): Promise<Bucket> };
+    get(key: Key, options: GetOptions): Promise<ReadResult>;
     delete(key: Key, options: DeleteOptions): Promise<unknown>;
   };
   readonly adapter?: Adapting;
   /** Without it, each key gets a call of its own. */
   readonly batches?: BatchModules | undefined;
+  /** Absent if the deletion has no place in the client's call order. */
+  readonly order?: { readonly sender: Sender; readonly timeoutMs: number } | undefined;
 }
 
 const OWN_OPTIONS = {
@@ -119,12 +127,18 @@ export async function deletePrefix(
   modules: DeletePrefixModules,
 ): Promise<DeletePrefixResult> {
   checkNames(options, [...SHARED_OPTIONS, ...Object.keys(OWN_OPTIONS)]);
-  checkOptions(options, [], Object.keys(OWN_OPTIONS));
+  checkOptions(options, undefined, Object.keys(OWN_OPTIONS));
   const { all, dryRun, includeLeases, onProgress } = options;
   const copy = { ...copyOfOptions(options), all, dryRun, includeLeases, onProgress };
   checkSelection(prefix, copy);
-  const deletion = new Deletion(copy, modules);
-  return deletion.run(new Lister(copyOfKey(prefix), copy, modules));
+  const range = { ...copy, prefix: copyOfKey(prefix) };
+  const deletion = new Deletion(copy, new Lister(range.prefix, copy, modules), modules);
+  if (modules.order === undefined || dryRun === true) return deletion.run();
+  const { sender, timeoutMs } = modules.order;
+  const limits = { timeoutMs: copy.timeoutMs ?? timeoutMs, signal: copy.signal };
+  return sender.hold({ hasFunction: false }, (hold) =>
+    deletion.run(new EarlyDeletes(range, limits, { sender, hold })),
+  );
 }
 
 /** @throws TypeError */
@@ -137,11 +151,7 @@ function checkSelection(prefix: Key, options: DeletePrefixOptions): void {
   if (!isTextOrBytes(prefix)) {
     throw new TypeError(`a prefix must be a string or bytes, not ${shown(prefix)}`);
   }
-  if ("bucket" in options && options.bucket === undefined) {
-    throw new TypeError(
-      "the option bucket must not be undefined: omit it for the bucket 'default'",
-    );
-  }
+  checkBucket(options);
   const { start, end, all = false } = options;
   for (const bound of ["start", "end"] as const) {
     if (!(bound in options) || (options[bound]?.length ?? 0) > 0) continue;
@@ -184,6 +194,8 @@ interface Target {
   readonly unlessLease?: boolean;
   /** The id of an earlier attempt that may have been applied. */
   readonly writeId?: string | undefined;
+  /** It is deleted ahead of the scan. */
+  readonly isEarly?: boolean;
 }
 
 /** Lists with what each mode needs: causal contexts, which come only with the values, or which keys are leases. */
@@ -222,6 +234,17 @@ class Lister {
     return this.page({});
   }
 
+  /** As a page that has only this key. Call it after {@link firstPage}. */
+  async targetsAt(key: Key): Promise<readonly Target[]> {
+    const { bucket = DEFAULT_BUCKET, timeoutMs, signal } = this.#options;
+    const r = this.#quorum;
+    const read = () => this.#modules.client.get(key, { bucket, r, timeoutMs, signal });
+    const stored = await paced(read, signal, this.#modules);
+    if (stored.kind === "absent") return [];
+    const page = { keys: [key], entries: [Object.assign(stored, { key })] };
+    return targetsOf(page, { ...this.#options, isStrong: r === undefined }, undefined);
+  }
+
   async page(position: Position): Promise<Listed> {
     const { bucket = DEFAULT_BUCKET, start, end, r, timeoutMs, signal } = this.#options;
     const { adapter } = this.#modules;
@@ -255,7 +278,7 @@ class Lister {
 }
 
 function targetsOf(
-  { keys, entries, metadata }: Page,
+  { keys, entries, metadata }: Pick<Page, "keys" | "entries" | "metadata">,
   { isStrong, includeLeases = false }: DeletePrefixOptions & { readonly isStrong: boolean },
   adapter: Adapting | undefined,
 ): readonly Target[] {
@@ -275,31 +298,41 @@ function targetsOf(
 class Deletion {
   readonly #options: DeletePrefixOptions;
   readonly #modules: DeletePrefixModules;
+  readonly #lister: Lister;
   readonly #totals = { deleted: 0, leasesKept: 0, degraded: false, failed: 0, unknown: 0 };
   readonly #spaceWait: SpaceWait;
   /** Set while keys are deleted in explicit batches. */
   #batches: BatchModules | undefined;
+  #early: EarlyDeletes | undefined;
   #firstError: unknown;
   #isStopped = false;
 
-  constructor(options: DeletePrefixOptions, modules: DeletePrefixModules) {
+  constructor(options: DeletePrefixOptions, lister: Lister, modules: DeletePrefixModules) {
     this.#options = options;
+    this.#lister = lister;
     this.#modules = modules;
     this.#spaceWait = new SpaceWait(options.signal, modules);
   }
 
   /** Returns or throws only when no delete is running any more. */
-  async run(lister: Lister): Promise<DeletePrefixResult> {
+  async run(early?: EarlyDeletes): Promise<DeletePrefixResult> {
+    const lister = this.#lister;
+    const listing = lister.firstPage();
+    this.#early = early;
+    early?.start(
+      (key) => listing.then(() => this.#deleteEarly(key)),
+      (error) => this.#stop(error),
+    );
     try {
-      const first = await lister.firstPage();
+      const first = await listing;
       const fillsBatch = first.targets.length >= BATCH_ITEMS_MAX || first.cursor !== undefined;
       if (lister.isLww && fillsBatch) this.#batches = this.#modules.batches;
-      await this.#deletePage(first, lister);
-      if (first.cursor !== undefined && !this.#mustStop)
-        await this.#deleteRest(first.cursor, lister);
+      await this.#deletePage(first);
+      if (first.cursor !== undefined && !this.#mustStop) await this.#deleteRest(first.cursor);
     } catch (error) {
       this.#stop(error);
     }
+    if (await early?.finish()) this.#options.onProgress?.({ ...this.#totals });
     this.#options.signal?.throwIfAborted();
     if (this.#firstError !== undefined) throw this.#failure(this.#firstError);
     const { deleted, leasesKept, degraded } = this.#totals;
@@ -318,30 +351,36 @@ class Deletion {
     this.#isStopped = true;
   }
 
-  async #deleteRest(cursor: string, lister: Lister): Promise<void> {
+  async #deleteEarly(key: Key): Promise<void> {
+    if (this.#mustStop) return;
+    for (const target of await this.#lister.targetsAt(key))
+      await this.#deleteKey({ ...target, isEarly: true });
+  }
+
+  async #deleteRest(cursor: string): Promise<void> {
     await Promise.all(
       Array.from({ length: SEGMENTS }, (_, index) =>
-        this.#deleteSegment({ cursor, segment: { index, count: SEGMENTS } }, lister).catch(
+        this.#deleteSegment({ cursor, segment: { index, count: SEGMENTS } }).catch(
           (error: unknown) => this.#stop(error),
         ),
       ),
     );
   }
 
-  async #deleteSegment({ cursor, segment }: Position, lister: Lister): Promise<void> {
+  async #deleteSegment({ cursor, segment }: Position): Promise<void> {
     while (cursor !== undefined && !this.#mustStop) {
-      const page = await lister.page({ cursor, segment });
+      const page = await this.#lister.page({ cursor, segment });
       if (this.#mustStop) return;
-      await this.#deletePage(page, lister);
+      await this.#deletePage(page);
       ({ cursor } = page);
     }
   }
 
-  async #deletePage({ targets, leases }: Listed, { degraded }: Lister): Promise<void> {
+  async #deletePage({ targets, leases }: Listed): Promise<void> {
     const { dryRun, onProgress } = this.#options;
     const totals = this.#totals;
     totals.leasesKept += leases;
-    totals.degraded = degraded;
+    totals.degraded = this.#lister.degraded;
     if (dryRun === true) totals.deleted += targets.length;
     else await this.#deleteTargets(await this.#afterBatches(targets));
     onProgress?.({ ...totals });
@@ -353,7 +392,7 @@ class Deletion {
    */
   async #afterBatches(targets: readonly Target[]): Promise<readonly Target[]> {
     if (this.#batches === undefined) return targets;
-    const keys = targets.map(({ key }) => key);
+    const keys = targets.map(({ key }) => key).filter((key) => this.#early?.has(key) !== true);
     const rest = await deleteInBatches(keys, this.#options, this.#batches);
     this.#totals.deleted += keys.length - rest.length;
     if (rest.length > 0) this.#batches = undefined;
@@ -376,10 +415,15 @@ class Deletion {
     await Promise.all(running);
   }
 
-  async #deleteKey({ key, context, unlessLease, writeId: earlier }: Target): Promise<void> {
-    const { bucket, w, durability, timeoutMs, signal } = this.#options;
+  async #deleteKey(target: Target): Promise<void> {
+    const { key, context, unlessLease, writeId: earlier, isEarly = false } = target;
+    let isSkipped = false;
+    const { bucket = DEFAULT_BUCKET, w, durability, timeoutMs, signal } = this.#options;
     const { client, adapter } = this.#modules;
     const send = (previous: KvError | undefined): Promise<unknown> => {
+      // Before each attempt, because a later call may have written the key during a pause.
+      isSkipped = !isEarly && this.#early?.has(key) === true;
+      if (isSkipped) return Promise.resolve();
       const isInDoubt = previous?.outcome === "unknown";
       const writeId = earlier ?? (isInDoubt ? previous.data.writeId : undefined);
       const isRetry = isInDoubt || earlier !== undefined;
@@ -396,7 +440,7 @@ class Deletion {
       );
     try {
       await (adapter === undefined ? remove() : adapter.inOrder(key, remove));
-      this.#totals.deleted += 1;
+      if (!isSkipped) this.#totals.deleted += 1;
     } catch (error) {
       if (isKvError(error) && error.code === "condition-unmet") {
         this.#totals.leasesKept += 1;

@@ -2,6 +2,7 @@ import { compareBytes } from "../../core/encoding/bytes.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { ListEntriesOptions, ListOptions } from "../calls/call-options.ts";
 import { checkOptions, copyOfKey, copyOfOptions } from "../arguments.ts";
+import { OPTIONS } from "../calls/option-names.ts";
 import { keyBytes, listTargetOf } from "../calls/target.ts";
 import type { Page } from "./scan.ts";
 import type { KeyValue, ListPage, ValuesPage } from "../calls/list-page.ts";
@@ -33,7 +34,7 @@ export async function* keysOf(
   client: Client,
   options: ListEntriesOptions,
 ): AsyncGenerator<string | Uint8Array, void> {
-  checkOptions(options, ["values", "metadata", "delimiter"]);
+  checkOptions(options, OPTIONS.listKeys);
   for await (const page of client.list(options)) yield* page.keys;
 }
 
@@ -41,7 +42,7 @@ export async function* entriesOf(
   client: Client,
   options: ListEntriesOptions,
 ): AsyncGenerator<KeyValue, void> {
-  checkOptions(options, ["metadata", "delimiter"]);
+  checkOptions(options, OPTIONS.listEntries);
   for await (const page of client.list({ ...options, values: true })) yield* page.entries;
 }
 

@@ -2,6 +2,7 @@ import { isUserRateLimit } from "../responses/retry-after.ts";
 import type { ErrorCode, KvError } from "../../core/errors.ts";
 import type { ListOptions } from "../calls/call-options.ts";
 import type { ListPage, MetadataPage, ValuesPage } from "../calls/list-page.ts";
+import { OPTIONS } from "../calls/option-names.ts";
 import { checkOptions, copyOfOptions } from "../arguments.ts";
 import type { ClientModules } from "../options.ts";
 
@@ -22,7 +23,7 @@ export type CountOptions = Pick<
 
 /** Counts the keys that a listing would return. */
 export async function countKeys(input: CountOptions, modules: ScanModules): Promise<number> {
-  checkOptions(input, ["values", "metadata", "delimiter"]);
+  checkOptions(input, OPTIONS.countKeys);
   const { limit = Infinity, ...options } = copyOfOptions(input);
   let count = 0;
   let cursor: string | undefined = (input as ListOptions).cursor;

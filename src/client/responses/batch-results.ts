@@ -76,10 +76,11 @@ export function readingOf(result: JsonObject, presentation: Presentation): ReadR
 
 /** The result of a successful put or delete. */
 export function writtenOf(
-  { etag, context, fencingToken, removed }: JsonObject,
+  { etag, context, expiresAt, fencingToken, removed }: JsonObject,
   quorum: QuorumFacts,
 ): Omit<WriteResult, "attempts" | "writeId"> {
   const written = { etag: textOf(etag), context: textOf(context), quorum };
+  if (typeof expiresAt === "string") Object.assign(written, { expiresAt });
   if (typeof fencingToken === "number") Object.assign(written, { fencingToken });
   if (typeof removed === "boolean") Object.assign(written, { removed });
   return written;

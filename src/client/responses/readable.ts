@@ -39,7 +39,9 @@ interface Data {
  * other threads like a plain object with the same data.
  */
 export function readable<Read extends object>(data: Omit<Read, Method>): Read {
-  return Object.defineProperties(data, METHODS) as Read;
+  // Twice as fast as `Object.defineProperties`.
+  Object.defineProperty(data, "text", METHODS.text);
+  return Object.defineProperty(data, "json", METHODS.json) as Read;
 }
 
 /** A non-enumerable method. Assigning to it creates an ordinary enumerable property, as on a plain object. */

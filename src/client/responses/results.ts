@@ -16,7 +16,9 @@ export interface WriteResult {
    */
   readonly context: string | undefined;
   readonly quorum: QuorumFacts;
-  /** In mode `strong`: a number that is higher for each later version of the key. */
+  /** When the value expires (ISO 8601). Absent if it does not, and in mode `siblings`. */
+  readonly expiresAt?: string | undefined;
+  /** In mode `strong`: a number that is higher for each later version of the key. Absent if a later put superseded this one unsent. */
   readonly fencingToken?: number;
   /**
    * With `wait`: the TTL began no earlier than this long after the call. Absent if an earlier attempt turned out to
@@ -96,12 +98,13 @@ export function interpretWrite(
   const quorum = quorumOf(response);
   if (status === 204 && quorum !== undefined) {
     const [token, waited] = [headers.get("kv-fencing-token"), headers.get("kv-waited-ms")];
-    const removed = headers.get("kv-removed");
+    const [removed, expiresAt] = [headers.get("kv-removed"), headers.get("kv-expires-at")];
     return {
       value: {
         etag: headers.get("etag"),
         context: headers.get("kv-context"),
         quorum,
+        ...(expiresAt !== undefined && { expiresAt }),
         ...(token !== undefined && { fencingToken: Number(token) }),
         ...(waited !== undefined && { waitedMs: Number(waited) }),
         ...(removed !== undefined && { removed: removed === "true" }),

@@ -4,9 +4,8 @@ import type { ClientLimits, ClientModules } from "../options.ts";
 import { connectionError, causeText, isReset } from "../responses/connection-error.ts";
 import { refusalOf, type HttpResponse, type Refusal } from "../responses/response.ts";
 import { gatewayWaitMs, isUserRateLimit } from "../responses/retry-after.ts";
-import { attemptSignal, changesCluster, isWrite, type Call, type Interpreted } from "./call.ts";
+import { changesCluster, isWrite, type Call, type Interpreted } from "./call.ts";
 import type { Outcomes } from "./progress.ts";
-import type { AttemptEnd, CallQueue, Reservation } from "./call-queue.ts";
 import type { ClusterChoice } from "../endpoints/cluster-choice.ts";
 import type { Endpoint, EndpointSet } from "../endpoints/endpoints.ts";
 import { exchange, type Exchanged, type HttpRequest } from "../endpoints/exchange.ts";
@@ -21,7 +20,6 @@ export interface CallContext {
   readonly cluster: ClusterChoice;
   readonly health: HealthChecks;
   readonly router: Router;
-  readonly queue: CallQueue;
   readonly budget: RetryBudget;
   readonly outage: Outage;
   readonly modules: ClientModules;
@@ -46,6 +44,29 @@ export interface BucketSite {
   wait(timeoutMs: number, signal: AbortSignal | undefined): Promise<CallContext | KvError>;
 }
 
+/** How an attempt that started at `from` ended. `unsent` reached no node, and says nothing about the endpoint's capacity. */
+export interface AttemptEnd {
+  readonly from: number;
+  readonly end: "responded" | "overloaded" | "silent" | "unsent";
+  /** Undefined if the call was aborted. */
+  readonly outcomes?: Outcomes | undefined;
+}
+
+/** Capacity at an endpoint for one request. */
+export interface Reservation {
+  readonly endpoint: Endpoint;
+  /**
+   * Call it when the request is sent.
+   * @returns the current time
+   */
+  readonly begin: () => number;
+  /**
+   * Releases the capacity; call it once.
+   * @param attempt undefined if `begin` was never called
+   */
+  readonly end: (attempt?: AttemptEnd) => void;
+}
+
 export interface Failed extends Refusal {
   /** The request was never sent, so it cost no node any work. */
   readonly unsent: boolean;
@@ -55,7 +76,7 @@ export interface Failed extends Refusal {
 
 /** A call's finished attempt, in a request of its own or as part of a batch. */
 export interface Attempt<T> {
-  readonly kind: "single" | "coalesced";
+  readonly isBatched: boolean;
   readonly endpoint: Endpoint;
   readonly sentAt: number;
   /** undefined: the call had no effect, and this does not count as an attempt. */
@@ -99,13 +120,15 @@ export function attemptMs<T>(
 
 interface AttemptPlan<T> {
   readonly timeoutMs: number;
+  /** Ends the request, in place of the call's own signal. */
+  readonly signal: AbortSignal | undefined;
   /** The attempt number that the node sees. */
   readonly nth: number;
   /** Whether the call would go on at another endpoint if this attempt were abandoned. */
   readonly canFailOver: () => boolean;
   /** How many calls share the request. */
   readonly calls?: number;
-  /** For a coalesced batch: the errors of its calls, which say as much about the endpoint as an error response. */
+  /** For a batch of several calls: the errors of its calls, which say as much about the endpoint as an error response. */
   readonly errorsIn?: (value: T) => readonly KvError[];
 }
 
@@ -113,11 +136,10 @@ interface AttemptPlan<T> {
 export async function attemptAt<T>(
   { endpoint, begin, end }: Reservation,
   call: Call<T>,
-  { timeoutMs, nth, canFailOver, calls = 1, errorsIn }: AttemptPlan<T>,
+  { timeoutMs, signal, nth, canFailOver, calls = 1, errorsIn }: AttemptPlan<T>,
   callContext: CallContext,
 ): Promise<{ readonly value: T } | Failed> {
   const { endpoints, cluster, health, condition, limits } = callContext;
-  const { signal } = call;
   const from = begin();
   let ended: AttemptEnd["end"] = "unsent";
   let outcomes: Outcomes | undefined;
@@ -132,7 +154,7 @@ export async function attemptAt<T>(
     const isDue = call.isLongPoll !== true || call.hasPriority === true;
     const exchanged = await exchange({ pool, headers }, request, {
       timeoutMs,
-      signal: attemptSignal(call),
+      signal,
       watch: { activity: endpoint.activity, isDue, canFailOver },
     });
     if (exchanged.kind === "responded") {

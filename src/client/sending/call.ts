@@ -2,9 +2,7 @@ import type { Concurrency } from "../../core/batch-order.ts";
 import type { KvError } from "../../core/errors.ts";
 import type { HttpResponse, JsonObject, Refusal } from "../responses/response.ts";
 import type { Session } from "../session.ts";
-import type { KeyRequest, Place } from "./key-queue.ts";
 import type { Outcomes } from "./progress.ts";
-import type { TraceHeaders } from "./active-trace.ts";
 import type { HttpRequest } from "../endpoints/exchange.ts";
 
 /** The start time that several calls share, so that one timeout covers them all. */
@@ -13,18 +11,36 @@ export interface SharedStart {
   begunAt: number | undefined;
 }
 
-/** When, and in which span, the application made a call that has waited in the backlog. */
-export interface Postponed {
-  readonly since: number;
-  readonly trace: TraceHeaders | undefined;
-  /** Its position in its key's order, unless the client keeps none. */
-  readonly place: Place | undefined;
+/** Waiting for earlier calls counts towards no timeout, not even that of a transaction that has begun. */
+export function discountWait(start: SharedStart | undefined, waitedMs: number): void {
+  if (start?.begunAt !== undefined) start.begunAt += waitedMs;
 }
 
-/** An operation of several calls, which holds a key and perhaps a session. */
-export interface HoldRequest extends Pick<KeyRequest, "timeoutMs" | "signal" | "isUnbounded"> {
-  readonly session?: Session | undefined;
+export type Access = "read" | "write";
+
+/**
+ * What a write does to a value that was written after it, if it arrives late. `always`: it replaces that value whatever
+ * it is. `maybe`: it depends on a condition or on that value. undefined: its ETag or causal context spares the value, or
+ * it adds to it.
+ */
+export type Overwrites = "always" | "maybe" | undefined;
+
+export interface KeyUse {
+  /** The key's URL path, which identifies it. */
+  readonly path: string;
+  readonly access: Access;
+  readonly overwrites?: Overwrites;
 }
+
+/** A call that a later put of its key may stand for (`merging.ts`). */
+export type Mergeable =
+  | { readonly op: "get" }
+  | {
+      readonly op: "put";
+      readonly ttlSeconds: number | null | undefined;
+      /** It has the bucket's W and durability, so a read would return it once it is acknowledged. */
+      readonly answersGets: boolean;
+    };
 
 /** One client call, which may take several attempts. */
 export interface Call<T> {
@@ -33,8 +49,11 @@ export interface Call<T> {
   readonly target: string;
   /** With the option `sites`: the bucket whose site gets the call, if `target` names none of its keys. */
   readonly bucket?: string | undefined;
-  /** The distinct keys of a transaction or an atomic read, with their URL paths. */
-  readonly keys?: readonly { readonly bucket: string; readonly path: string }[];
+  /** The distinct keys of a transaction or an atomic read. */
+  readonly keys?: readonly (KeyUse & { readonly bucket: string })[];
+  /** For a write of the key that `target` names. */
+  readonly overwrites?: Overwrites;
+  readonly mergeable?: Mergeable | undefined;
   /** Paths of keys. The proposer of the last in lock order gets the call, instead of that of the first of `keys`. */
   readonly routedBy?: readonly string[] | undefined;
   readonly headers: Readonly<Record<string, string>>;
@@ -61,14 +80,14 @@ export interface Call<T> {
   /** How long the node may wait for a change. Each attempt's timeout is extended by this much. */
   readonly waitMs?: number | undefined;
   readonly signal: AbortSignal | undefined;
-  /** The signal prevents further attempts, but does not end the one in flight. */
+  /** The signal prevents further attempts, but the call ends only with the one in flight. */
   readonly finishesAttempt?: boolean;
+  /** For a batch: called if it ends without results, and an attempt has an unknown outcome. */
+  readonly onAbandoned?: (firstSentAt: number) => void;
   /** Calls with the same start share a deadline, and are queued ahead of calls that have not started. */
   readonly sharedStart?: SharedStart | undefined;
   /** It belongs to an operation that closing waits for, and so may start while the client closes. */
   readonly isAccepted?: boolean | undefined;
-  /** Present if the client has accepted the call earlier, into its backlog. */
-  readonly postponed?: Postponed | undefined;
   readonly session?: Session | undefined;
   /** Present if the first attempt may share a batch request with other calls. */
   readonly batchable?: Batchable<T> | undefined;
@@ -84,8 +103,8 @@ export interface Interpreted<T> {
 
 /** A call as an operation of a batch. */
 export interface Batchable<T> {
-  /** Only calls of the same group share a request with other keys' calls. undefined: it shares only with its own key's. */
-  readonly group: string | undefined;
+  /** Only calls of the same group share a request with other keys' calls. */
+  readonly group: string;
   readonly concurrency?: Concurrency;
   /** Equal for calls to the same key. A match between different keys or buckets is harmless. */
   readonly key: string;
@@ -109,15 +128,12 @@ export interface Performed<T> {
   readonly sentAt: number;
 }
 
-/** The signal that ends an attempt in flight. */
-export function attemptSignal<T>({ signal, finishesAttempt }: Call<T>): AbortSignal | undefined {
-  return finishesAttempt === true ? undefined : signal;
-}
-
-/** The target without its query, which identifies a call's key. */
-export function pathOf<T>({ target }: Call<T>): string {
+export function keysOf<T>(call: Call<T>): readonly KeyUse[] {
+  if (call.keys !== undefined) return call.keys;
+  const { target, overwrites } = call;
   const queryAt = target.indexOf("?");
-  return queryAt === -1 ? target : target.slice(0, queryAt);
+  const path = queryAt === -1 ? target : target.slice(0, queryAt);
+  return [{ path, access: isWrite(call) ? "write" : "read", overwrites }];
 }
 
 export function isWrite<T>(call: Call<T>): boolean {

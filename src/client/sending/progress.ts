@@ -16,9 +16,6 @@ export interface Outcomes {
  * time out if it is not. A response alone proves nothing: a node without a quorum responds too.
  */
 export class Progress {
-  /** When a call was last served. */
-  servedAt: number = -Infinity;
-  failedAt: number = -Infinity;
   #failedShare = 0;
 
   /**
@@ -26,15 +23,12 @@ export class Progress {
    * because an overloaded cluster that serves some calls will get through the queue.
    * @returns whether the attempt was progress
    */
-  observe({ calls, errors }: Outcomes, now: number): boolean {
+  observe({ calls, errors }: Outcomes): boolean {
     const failed = errors.filter(isClusterFailure).length;
     const served = calls - failed - errors.filter(({ code }) => code === "overloaded").length;
     if (served + failed > 0)
       this.#failedShare += WEIGHT * (failed / (served + failed) - this.#failedShare);
-    const isProgress = served > 0 && this.#failedShare <= FAILED_SHARE_MAX;
-    if (isProgress) this.servedAt = now;
-    else if (served === 0) this.failedAt = now;
-    return isProgress;
+    return served > 0 && this.#failedShare <= FAILED_SHARE_MAX;
   }
 }
 

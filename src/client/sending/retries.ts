@@ -13,7 +13,7 @@ import {
 import { changesCluster, isWrite, type Call, type Performed, type SharedStart } from "./call.ts";
 
 /** Shared by all calls to save memory, because many may be queued. */
-const NONE: ReadonlySet<Endpoint> = new Set();
+export const NO_ENDPOINTS: ReadonlySet<Endpoint> = new Set();
 /**
  * After a rate limit or an outage, a call is not resent with less time left than this share of its timeout, because a
  * timeout would turn `not-applied` into `unknown`.
@@ -23,7 +23,7 @@ const MARGIN = { share: 0.1, limitedMsMax: 500, outageMsMax: 100 };
 interface FailedAttempt extends Failed {
   readonly endpoint: Endpoint;
   readonly sentAt: number;
-  readonly isCoalesced: boolean;
+  readonly isBatched: boolean;
 }
 
 /**
@@ -34,7 +34,7 @@ interface FailedAttempt extends Failed {
  */
 export class Retries {
   /** The endpoints that the next attempt should avoid. */
-  tried: ReadonlySet<Endpoint> = NONE;
+  tried: ReadonlySet<Endpoint> = NO_ENDPOINTS;
   attempt = 1;
   /** An attempt of this write, in this call or an earlier one, has an unknown outcome. */
   mayBeApplied: boolean;
@@ -88,6 +88,11 @@ export class Retries {
     return { value: result.value, attempts, mayBeApplied, sentAt };
   }
 
+  /** Whether this call has made an attempt with an unknown outcome. */
+  get hasUnknownAttempt(): boolean {
+    return this.#unknownSince < Infinity;
+  }
+
   /** The attempt number that the node sees. Nodes limit it, so a long wait must not raise it beyond a first retry's. */
   get nth(): number {
     if (!this.mayBeApplied) return 1;
@@ -106,12 +111,9 @@ export class Retries {
   /**
    * Whether to abandon the attempt at an endpoint that has just been ejected. Without a retry to follow, waiting is the
    * call's only chance. A change of the cluster waits too, because its retry could be refused due to its first attempt.
-   * @param calls all that share the request
    */
-  canFailOver(calls: readonly Call<unknown>[] = [this.#call]): boolean {
-    // An aborted write holds up the next call on its key until it has its response.
-    const mustFinish = calls.some((call) => call.finishesAttempt && call.signal?.aborted);
-    if (mustFinish || changesCluster(this.#call)) return false;
+  canFailOver(): boolean {
+    if (changesCluster(this.#call)) return false;
     if (!this.#context.endpoints.hasAlternative(this.tried)) return false;
     return this.#call.isLongPoll === true || (this.#hasAttemptsLeft() && this.#mayRetryFreely());
   }
@@ -119,7 +121,7 @@ export class Retries {
   /** Call it before each attempt. The failures at one site say nothing about another. */
   useSite(context: CallContext): void {
     if (context.endpoints !== this.#context.endpoints) {
-      this.tried = NONE;
+      this.tried = NO_ENDPOINTS;
       this.#heldUntil = undefined;
       this.#limitedAttempts = this.attempt - 1 - this.#outageAttempts;
     }
@@ -148,9 +150,9 @@ export class Retries {
    * Waits until the next attempt is due, or the call's signal aborts.
    * @throws KvError if there is to be none
    */
-  async pauseAfter({ kind, endpoint, sentAt, result }: Attempt<unknown>): Promise<void> {
+  async pauseAfter({ isBatched, endpoint, sentAt, result }: Attempt<unknown>): Promise<void> {
     if (result === undefined || "value" in result) return;
-    const failed = { ...result, endpoint, sentAt, isCoalesced: kind === "coalesced" };
+    const failed = { ...result, endpoint, sentAt, isBatched };
     const { endpoints, outage, modules } = this.#context;
     const { isLongPoll = false, signal } = this.#call;
     const error = this.#record(failed);
@@ -309,7 +311,7 @@ export class Retries {
   }
 
   /** @returns whether `attemptsMax` and the retry budget allow another attempt */
-  #spend({ error, unsent, isLocal, isCoalesced }: FailedAttempt, isOutage: boolean): boolean {
+  #spend({ error, unsent, isLocal, isBatched }: FailedAttempt, isOutage: boolean): boolean {
     const { budget } = this.#context;
     if (this.#call.isLongPoll === true || isUserRateLimit(error)) return true;
     if (!this.#hasAttemptsLeft()) return false;
@@ -318,7 +320,7 @@ export class Retries {
       this.#hasFreeRetry = false;
       return true;
     }
-    return isCoalesced ? budget.spendCoalesced() : budget.spend();
+    return isBatched ? budget.spendBatched() : budget.spend();
   }
 
   #hasAttemptsLeft(): boolean {
@@ -382,4 +384,10 @@ export function finalError(
     { ...error.data, ...(writeId !== undefined && { writeId }), outcome },
     { cause: error },
   );
+}
+
+/** The error of a call that was never sent. If it repeats a write, an earlier call may still have applied that. */
+export function unsentError({ isRetry, writeId, signal }: Call<unknown>, error: unknown): unknown {
+  if (isRetry !== true || !(error instanceof KvError) || error === signal?.reason) return error;
+  return finalError(error, { writes: true, mayBeApplied: true, writeId });
 }

@@ -7,7 +7,7 @@ const EARNED_PER_SECOND = 1;
  * A token bucket that limits the load that retries add to a struggling cluster. Each call adds `ratio` tokens, each
  * second adds one, each retry takes one, and the bucket holds at most `burst`.
  *
- * A node that fails takes more calls with it if they are coalesced. They have a reserve, which only the tokens that
+ * A node that fails takes more calls with it if they are batched. They have a reserve, which only the tokens that
  * overflow the bucket refill, so the long-term share of retries is the same.
  */
 export class RetryBudget {
@@ -39,7 +39,7 @@ export class RetryBudget {
   }
 
   /** Like {@link spend}, after an attempt that was part of a batch. */
-  spendCoalesced(): boolean {
+  spendBatched(): boolean {
     if (this.#reserve < 1) return this.spend();
     this.#reserve -= 1;
     return true;

@@ -1,57 +1,63 @@
 import { KvError } from "../../core/errors.ts";
-import { attemptAt, attemptMs, type Attempt, type CallContext } from "./attempt.ts";
-import { isWrite, type Call } from "./call.ts";
-import type { AdmissionFailure, Reservation } from "./call-queue.ts";
-import type { Retries } from "./retries.ts";
-import { throttleOf } from "./throttling.ts";
+import { isUserRateLimit } from "../responses/retry-after.ts";
+import { attemptAt, attemptMs, type Attempt, type Reservation } from "./attempt.ts";
+import { isWrite } from "./call.ts";
+import { mustFinish, type Ticket } from "./ticket.ts";
 
 /**
- * Sends a call in a request of its own, unless it is throttled.
- * @throws KvError if too little of its timeout is left
+ * Sends a call in a request of its own, unless the endpoint has asked for a pause.
+ * @throws KvError if too little of its timeout is left; the signal's reason
  */
-export async function attemptAlone<T>(
-  call: Call<T>,
-  { reservation, queuedAt }: { readonly reservation: Reservation; readonly queuedAt: number },
-  site: CallContext,
-  retries: Retries,
-): Promise<Attempt<T>> {
+export async function attemptAlone(
+  ticket: Ticket,
+  reservation: Reservation,
+): Promise<Attempt<unknown>> {
+  const { call, site, retries } = ticket;
   const { endpoints, limits, modules } = site;
   const { endpoint } = reservation;
   const sentAt = modules.now();
+  const endingIn = (result: Attempt<unknown>["result"]): Attempt<unknown> => ({
+    isBatched: false,
+    endpoint,
+    sentAt,
+    result,
+  });
   const remainingMs = retries.begin(sentAt);
   if (remainingMs <= retries.marginMs) {
     reservation.end();
-    throw unsentFailure(call, "expired", site, retries);
+    throw unsentFailure(ticket, "expired");
   }
-  const throttle = throttleOf(endpoint, queuedAt, retries);
-  if (throttle !== undefined) {
+  const { attempt, tried, nth, lastError } = retries;
+  // If the rate limit was reached again while the retry was queued, sending a whole burst would only time out at the node.
+  if (lastError && isUserRateLimit(lastError) && endpoint.rateLimitedAt > ticket.queuedAt) {
     reservation.end();
-    if (throttle !== "held") return { kind: "single", endpoint, sentAt, result: throttle };
-    await modules.sleep(Math.min(limits.backoffMs, remainingMs), call.signal);
-    return { kind: "single", endpoint, sentAt, result: undefined };
+    return endingIn({ error: lastError, retry: "after", unsent: false });
   }
-  const { attempt, tried, nth } = retries;
+  // A gateway's `Retry-After` has not ended, and the other endpoints have no capacity.
+  if (retries.isHeldBy(endpoint)) {
+    reservation.end();
+    await modules.sleep(Math.min(limits.backoffMs, remainingMs), call.signal);
+    return endingIn(undefined);
+  }
   const progress = { remainingMs, attempt, untried: endpoints.untried(tried) };
-  const timeoutMs = Math.min(remainingMs, attemptMs(call, progress, limits));
-  const plan = { timeoutMs, nth, canFailOver: () => retries.canFailOver() };
-  const result = await attemptAt(reservation, call, plan, site);
-  return { kind: "single", endpoint, sentAt, result };
+  const plan = {
+    timeoutMs: Math.min(remainingMs, attemptMs(call, progress, limits)),
+    signal: ticket.finishesAttempt ? undefined : call.signal,
+    nth,
+    canFailOver: () => !mustFinish(ticket) && retries.canFailOver(),
+  };
+  return endingIn(await attemptAt(reservation, call, plan, site));
 }
 
-/** The error of a call whose next attempt cannot be sent: that of its last one, or else the reason. */
+/** The error of a call whose next attempt cannot be sent in time: that of its last one, or else the reason. */
 export function unsentFailure(
-  call: Call<unknown>,
-  reason: AdmissionFailure | "expired",
-  { queue, modules }: CallContext,
-  retries: Retries,
+  { call, site, retries }: Ticket,
+  reason: "stalled" | "expired",
 ): KvError {
-  const cause = retries.begin(modules.now()) <= 0 ? "expired" : reason;
+  const isExpired = retries.begin(site.modules.now()) <= 0 || reason === "expired";
   if (retries.lastError !== undefined) return retries.failure(retries.lastError);
-  if (cause === "too-many")
-    return retries.failure(new KvError("overloaded", queue.fullError.message));
-  const detail =
-    cause === "stalled"
-      ? `no connection was free, and the cluster served no call for ${call.timeoutMs} ms; nothing was sent`
-      : `the timeout of ${call.timeoutMs} ms expired before the request was sent`;
+  const detail = isExpired
+    ? `the timeout of ${call.timeoutMs} ms expired before the request was sent`
+    : `no connection was free, and the cluster served no call for ${call.timeoutMs} ms; nothing was sent`;
   return retries.failure(new KvError(isWrite(call) ? "write-unavailable" : "read-timeout", detail));
 }

@@ -4,6 +4,7 @@ import { copyOfKey } from "../arguments.ts";
 import { contentOf } from "../calls/content.ts";
 import { copyOfBytes } from "../calls/copies.ts";
 import { keyBytes, targetOf } from "../calls/target.ts";
+import type { Access } from "../sending/call.ts";
 import { textBytes } from "../text-bytes.ts";
 import { keepsTtl } from "../updating/keep-ttl.ts";
 
@@ -73,18 +74,23 @@ export function addressOf(key: Key, bucket: string = DEFAULT_BUCKET): Address {
   return { path: targetOf(key, bucket, {}), bucket, key: copyOfKey(key) };
 }
 
+type OnUse = (path: string, access: Access) => void;
+
 /** Validates a transaction's operations and merges those of the same key, because a node accepts one per key. */
 export class Operations {
   readonly #byPath = new Map<string, Operation>();
   /** The paths of the keys that the function has read. */
   readonly #read = new Set<string>();
   readonly #source: "builder" | "function";
+  readonly #onUse: OnUse | undefined;
   #count = 0;
   #isClosed = false;
   #takesWrites = true;
 
-  constructor(source: "builder" | "function") {
+  /** @param onUse called for each read and write */
+  constructor(source: "builder" | "function", onUse?: OnUse) {
     this.#source = source;
+    this.#onUse = onUse;
   }
 
   get all(): readonly Operation[] {
@@ -125,6 +131,7 @@ export class Operations {
   /** Notes that later puts of the key modify its value. @returns the transaction's write of the key so far */
   read({ path }: Address): Write | undefined {
     this.#read.add(path);
+    this.#onUse?.(path, "read");
     return this.#byPath.get(path)?.write;
   }
 
@@ -148,6 +155,7 @@ export class Operations {
       options.ttlSeconds === undefined;
     if (isKeptByDefault) write.keepTtl = true;
     this.#add(address, etags, { ...write, op, isKeptByDefault, index: this.#count });
+    this.#onUse?.(address.path, "write");
   }
 
   #add(address: Address, etags: readonly (string | null)[], next: Write | undefined): void {

@@ -12,8 +12,9 @@ import {
   type JsonObject,
   type Refusal,
 } from "../responses/response.ts";
-import type { Call } from "../sending/call.ts";
-import type { CallRunner } from "../sending/call-runner.ts";
+import { overwritesOf } from "../calls/write-call.ts";
+import type { Call, KeyUse } from "../sending/call.ts";
+import type { Sender } from "../sending/sender.ts";
 import { textBytes } from "../text-bytes.ts";
 import { wireKey, wireOperation, type Address, type Operation } from "./operations.ts";
 
@@ -30,7 +31,7 @@ export type Limits = Pick<Call<unknown>, "timeoutMs" | "signal" | "sharedStart">
 export async function commit(
   operations: readonly Operation[],
   { writeId, isRetry, ...limits }: Limits & { writeId: string; isRetry?: boolean | undefined },
-  runner: CallRunner,
+  sender: Sender,
 ): Promise<TransactionResult> {
   if (operations.length === 0)
     return { writeId, etag: undefined, fencingToken: undefined, attempts: 0 };
@@ -40,7 +41,7 @@ export async function commit(
     const detail = `the values have ${bytes} bytes, but at most ${TRANSACTION_BYTES_MAX} are allowed`;
     throw new KvError("batch-too-large", detail);
   }
-  const { value, attempts } = await runner.performOnKey({
+  const { value, attempts } = await sender.performOnKey({
     ...callOf(operations, { operations: operations.map(wireOperation) }),
     ...limits,
     target: "/v1/transaction",
@@ -70,11 +71,11 @@ function likelyPrimaries(operations: readonly Operation[]): readonly Operation[]
 export async function readAtomically(
   addresses: readonly Address[],
   limits: Limits,
-  runner: CallRunner,
+  sender: Sender,
 ): Promise<readonly (Found | Absent)[]> {
   if (addresses.length === 0) return [];
   const distinct = [...new Map(addresses.map((address) => [address.path, address])).values()];
-  const { value } = await runner.performOnKey({
+  const { value } = await sender.performOnKey({
     ...callOf(distinct, { keys: distinct.map(wireKey) }),
     ...limits,
     target: "/v1/transaction/read",
@@ -89,7 +90,8 @@ export async function readAtomically(
   return value;
 }
 
-function callOf(keys: readonly Address[], body: object) {
+function callOf(operations: readonly Operation[], body: object) {
+  const keys = operations.map(useOf);
   if (keys.length > TRANSACTION_KEYS_MAX) {
     const detail = `there are ${keys.length} keys, but at most ${TRANSACTION_KEYS_MAX} are allowed`;
     throw new KvError("batch-too-large", detail);
@@ -98,6 +100,13 @@ function callOf(keys: readonly Address[], body: object) {
   const headers = { "content-type": "application/json", "kv-attempt": "1" };
   const bytes = textBytes(JSON.stringify(body));
   return { method: "POST", headers, body: bytes, keys, writeId: undefined } as const;
+}
+
+function useOf({ bucket, path, check, write }: Operation): KeyUse & { readonly bucket: string } {
+  if (write === undefined) return { bucket, path, access: "read" };
+  // Even an unconditional put is never repeated before the key's next write, because that would write other keys too.
+  const overwrites = overwritesOf({ ifMatch: check?.etag ?? undefined }, true);
+  return { bucket, path, access: "write", ...(write.op !== "increment" && { overwrites }) };
 }
 
 function resultOf({ status, body }: HttpResponse): JsonObject {

@@ -7,9 +7,10 @@ import type { Failures, Subject } from "../failures.ts";
 import type { ClientLimits, ClientModules } from "../options.ts";
 import type { Absent, Found } from "../responses/reading.ts";
 import { sendBatch } from "../send-batch.ts";
-import type { CallRunner } from "../sending/call-runner.ts";
+import { discountWait } from "../sending/call.ts";
+import type { Sender } from "../sending/sender.ts";
 import { ContentionBackoff } from "../updating/contention-backoff.ts";
-import type { KeyQueue } from "../sending/key-queue.ts";
+import type { Hold } from "../sending/order/hold.ts";
 import { isRejection } from "../sending/retries.ts";
 import {
   contention,
@@ -28,7 +29,10 @@ import { UNSCOPED } from "./scope.ts";
 import { Transaction } from "./transaction.ts";
 
 const CONTENDED_KEYS_MAX = 1_000;
+const WITH_FUNCTION = { hasFunction: true };
 const OUT_OF_TIME = "the function took up the whole timeout; nothing was written";
+/** Ends a first round whose commit would be rejected, because an earlier call has overwritten what it has read. */
+const OVERWRITTEN = new Error("an earlier call of this client has written a key that was read");
 const LATE_WRITE =
   "the function of transact returned while a tx.get() was pending, and wrote afterwards; nothing was written. Await every read that a write depends on: replace forEach(async …) with for…of or Promise.all";
 
@@ -38,7 +42,7 @@ export type TransactOptions = Pick<UpdateOptions, "timeoutMs" | "signal" | "roun
 export type Work<T> = (tx: Transaction) => T | Promise<T>;
 
 interface Modules extends ClientModules {
-  readonly runner: CallRunner;
+  readonly sender: Sender;
   readonly failures: Failures;
   readonly increments: IncrementHistory;
 }
@@ -47,7 +51,6 @@ interface Modules extends ClientModules {
 export class Transactions {
   readonly #limits: ClientLimits;
   readonly #modules: Modules;
-  readonly #retrying: KeyQueue;
   /** One for all keys, because transactions that overlap in part compete too. */
   readonly #backoff: ContentionBackoff;
   /** The keys of rounds that were lost. Only transactions that read one of them wait for the backoff. */
@@ -56,7 +59,6 @@ export class Transactions {
   constructor(limits: ClientLimits, modules: Modules) {
     this.#limits = limits;
     this.#modules = modules;
-    this.#retrying = modules.runner.newKeyQueue();
     this.#backoff = new ContentionBackoff(modules.random);
   }
 
@@ -70,7 +72,7 @@ export class Transactions {
     keys: readonly KeyInBucket[],
     options: CallOptions,
   ): Promise<readonly (Found | Absent)[]> {
-    const { runner, failures } = this.#modules;
+    const { sender, failures } = this.#modules;
     const limits = this.#limitsOf(options, ["bucket"]);
     if (!Array.isArray(keys))
       throw new TypeError(`getAtomically takes a list of keys, not ${shown(keys)}`);
@@ -80,18 +82,21 @@ export class Transactions {
         : addressOf(one.key, one.bucket ?? options.bucket),
     );
     const subject = subjectOfAll("getAtomically", addresses, limits);
-    return failures.naming(subject, () => readAtomically(addresses, limits, runner));
+    return failures.naming(subject, () => readAtomically(addresses, limits, sender));
   }
 
   async transact<T>(work: Work<T>, options: TransactOptions): Promise<T> {
-    const { runner, failures } = this.#modules;
+    const { sender, failures } = this.#modules;
     const limits = { ...this.#limitsOf(options, ["roundsMax"]), roundsMax: options.roundsMax };
     if (typeof work !== "function")
       throw new TypeError(`transact takes a function, not ${shown(work)}`);
     const last: LastRequest = { keys: [] };
+    const run = (hold?: Hold) => this.#runRounds(work, limits, { last, hold });
     let ended: PromiseSettledResult<T>;
     try {
-      ended = await runner.operation(() => this.#runRounds(work, limits, last));
+      ended = await sender.operation(() =>
+        sender.isOrdered ? sender.hold(WITH_FUNCTION, run) : run(),
+      );
     } catch (error) {
       throw failures.named(...explained(error, last.keys, limits));
     }
@@ -100,37 +105,44 @@ export class Transactions {
   }
 
   async #commit(all: readonly Operation[], options: CommitOptions): Promise<TransactionResult> {
-    const { runner, failures, mintWriteId } = this.#modules;
+    const { sender, failures, mintWriteId } = this.#modules;
     const limits = this.#limitsOf(options, ["writeId", "isRetry"]);
     const writeId = parseWriteId(options.writeId ?? mintWriteId());
     // As for a single increment, another process may have sent the caller's own write id before.
     const increments = all.some(({ write }) => write?.op === "increment");
     const isRetry = options.isRetry ?? (increments && typeof options.writeId === "string");
     try {
-      return await commit(all, { ...limits, writeId, isRetry }, runner);
+      return await commit(all, { ...limits, writeId, isRetry }, sender);
     } catch (error) {
       throw failures.named(...explained(error, all, limits));
     }
   }
 
   /**
-   * The keys are unknown before the first round. After a conflict, the transaction queues for the key that had changed,
-   * so that a burst of one client's transactions does not keep conflicting with itself.
+   * A burst of one client's transactions must not keep conflicting with itself. In call order, each waits for those
+   * before it, and then runs again at once. With `ordered: false`, it queues for the key that had changed.
    */
   async #runRounds<T>(
     work: Work<T>,
     { roundsMax = ROUNDS_MAX, ...limits }: Limits & Pick<TransactOptions, "roundsMax">,
-    last: LastRequest,
+    progress: Progress,
   ): Promise<PromiseSettledResult<T>> {
-    const { now, sleep } = this.#modules;
+    const { now, sleep, sender } = this.#modules;
+    const { last, hold } = progress;
     const [what, backoff] = ["transaction", this.#backoff] as const;
-    const runRound = (deadline: Deadline) => this.#runRound(work, { ...limits, ...deadline }, last);
+    const runRound = (deadline: Deadline, seen?: Map<string, number>) =>
+      this.#runRound(work, { ...limits, ...deadline }, { ...progress, seen });
     const first = newDeadline(limits.timeoutMs, now);
+    const retry = (lostMs: number, ms = limits.timeoutMs - first.leftMs()) => {
+      const rounds = { ...limits, what, roundsMax, spent: { rounds: 1, ms, lostMs } };
+      return () => retryConflicts(runRound, rounds, { ...this.#modules, backoff });
+    };
     try {
-      const ended = await runRound(first);
+      const ended = await runRound(first, roundsMax > 1 ? new Map() : undefined);
       if (this.#isContended(last.keys)) backoff.win(now());
       return ended;
     } catch (error) {
+      if (error === OVERWRITTEN) return retry(0)();
       if (!isOvertaken(error)) throw error;
       const tookMs = limits.timeoutMs - first.leftMs();
       const leftMs = first.leftMs() - limits.timeoutMs * WRITE_SHARE;
@@ -138,12 +150,13 @@ export class Transactions {
       if (backoff.isFree || this.#contended.size > CONTENDED_KEYS_MAX) this.#contended.clear();
       for (const { path } of last.keys) this.#contended.add(path);
       await sleep(backoff.lose({ tookMs, lostMs: tookMs, leftMs }), limits.signal);
-      const spent = { rounds: 1, ms: limits.timeoutMs - first.leftMs(), lostMs: tookMs };
-      const changed = last.keys[error.data.index ?? 0]?.path ?? "";
-      const rounds = { ...limits, what, roundsMax, spent };
-      return this.#retrying.run(changed, { ...limits, access: "write" }, () =>
-        retryConflicts(runRound, rounds, { ...this.#modules, backoff }),
-      );
+      const again = retry(tookMs);
+      if (hold !== undefined) return again();
+      return sender.hold(WITH_FUNCTION, async (queued) => {
+        queued.claim(last.keys[error.data.index ?? 0]?.path ?? "", "write");
+        await queued.turn(limits);
+        return again();
+      });
     }
   }
 
@@ -156,18 +169,18 @@ export class Transactions {
     keys: readonly Address[],
     limits: Limits,
   ): Promise<readonly (Found | Absent)[]> {
-    const { runner, now, sleep } = this.#modules;
+    const { sender, now, sleep } = this.#modules;
     // A new transaction yields to those that have lost a round. Its timeout starts afterwards.
     if (limits.sharedStart?.begunAt === undefined && this.#isContended(keys))
       await sleep(this.#backoff.begin(now()), limits.signal);
-    if (keys.length === 1) return readAtomically(keys, limits, runner);
+    if (keys.length === 1) return readAtomically(keys, limits, sender);
     const gets = keys.map(({ bucket, key }) => ({ op: "get", bucket, key }) as const);
     const results = await sendBatch(gets, limits, this.#modules);
     const entries = keys.map(async (key, at) => {
       const result = results[at];
       if (result?.kind === "value" || result?.kind === "absent") return [result];
       // A batch does not retry its operations.
-      return readAtomically([key], limits, runner);
+      return readAtomically([key], limits, sender);
     });
     return (await Promise.all(entries)).flat();
   }
@@ -180,27 +193,40 @@ export class Transactions {
   async #runRound<T>(
     work: Work<T>,
     { leftMs, ...limits }: Limits & Deadline,
-    last: LastRequest,
+    { last, hold, seen }: Progress,
   ): Promise<PromiseSettledResult<T>> {
-    const { runner, mintWriteId } = this.#modules;
+    const { sender, mintWriteId, now } = this.#modules;
     limits.signal?.throwIfAborted();
-    const operations = new Operations("function");
-    const reads = new ReadSet((keys) => this.#readInRound((last.keys = keys), limits));
+    const operations = new Operations("function", (path, access) => hold?.claim(path, access));
+    const reads = new ReadSet(async (keys) => {
+      const read = () => this.#readInRound((last.keys = keys), limits);
+      if (hold === undefined) return read();
+      const entries = await hold.awaitRequest(hold.within(read));
+      for (const { path } of keys) seen?.set(path, hold.writesOf(path));
+      return entries;
+    });
     const send = (all: readonly Operation[]) =>
-      commit(all, { ...limits, writeId: mintWriteId() }, runner).finally(() => (last.keys = all));
+      commit(all, { ...limits, writeId: mintWriteId() }, sender).finally(() => (last.keys = all));
     const running = (async () => {
       const result = await work(new Transaction(operations, UNSCOPED, reads));
       await awaitPendingReads(reads, operations);
       return result;
     })();
-    const ended = await this.#settled(running, reads, { leftMs, ...limits }).finally(() =>
+    const settled = this.#settled(running, reads, { leftMs, ...limits }).finally(() =>
       operations.close(),
     );
+    const ended = await (hold?.awaitFunction(settled) ?? settled);
     const { checks, failure } = reads;
     if (ended.status === "rejected" && failure !== undefined && ended.reason === failure.error)
       throw failure.error;
     const all = ended.status === "rejected" ? checks : operations.withChecks(checks);
     if (leftMs() <= 0) throw new KvError("write-unavailable", OUT_OF_TIME);
+    if (hold !== undefined && all.some(({ write }) => write !== undefined)) {
+      const from = now();
+      await hold.turn(limits);
+      discountWait(limits.sharedStart, now() - from);
+      for (const [path, writes] of seen ?? []) if (hold.writesOf(path) > writes) throw OVERWRITTEN;
+    }
     try {
       await send(all);
     } catch (error) {
@@ -218,7 +244,7 @@ export class Transactions {
     reads: ReadSet,
     { leftMs, signal, sharedStart }: Limits & Deadline,
   ): Promise<PromiseSettledResult<T>> {
-    const { waits } = this.#modules.runner;
+    const { waits } = this.#modules.sender;
     const settled = Promise.allSettled([running]).then(([ended]) => ended);
     for (;;) {
       try {
@@ -250,6 +276,14 @@ async function awaitPendingReads(reads: ReadSet, operations: Operations): Promis
   }
   if (reads.failure !== earlier) throw reads.failure?.error;
   if (operations.isClosed) throw new TypeError(LATE_WRITE);
+}
+
+interface Progress {
+  readonly last: LastRequest;
+  /** The transaction's place in the call order. It claims a key when the function first uses that. */
+  readonly hold: Hold | undefined;
+  /** In the first round: the client's count of writes for each key, when the function read it. */
+  readonly seen?: Map<string, number> | undefined;
 }
 
 /** The keys of the latest request of a `transact`, to which the `index` of its error refers. */

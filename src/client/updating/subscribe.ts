@@ -1,5 +1,7 @@
 import { KvError } from "../../core/errors.ts";
 import { RecentlyDelivered } from "../../core/limits/recently-delivered.ts";
+import { checkOptions } from "../arguments.ts";
+import { OPTIONS } from "../calls/option-names.ts";
 import type { ChangesOptions, ChangesPageOptions } from "../calls/call-options.ts";
 import type { Change, ChangesPage } from "../calls/changes-page.ts";
 
@@ -17,9 +19,11 @@ export type ChangeEvent<Item extends Change = Change> = Item & {
 
 /** Long-polls the change feed and yields one change at a time. */
 export async function* subscribe<Item extends Change>(
-  { since, ...options }: ChangesOptions,
+  input: ChangesOptions,
   pageOf: (options: ChangesPageOptions) => Promise<ChangesPage<Item>>,
 ): AsyncGenerator<ChangeEvent<Item>, never, undefined> {
+  checkOptions(input, OPTIONS.changes);
+  const { since, ...options } = input;
   const delivered = new RecentlyDelivered();
   let cursor = since;
   for (;;) {

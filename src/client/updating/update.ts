@@ -1,3 +1,4 @@
+import { DEFAULT_BUCKET } from "../../core/buckets/bucket.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import { copyOfKey, isThenable, spreadable } from "../arguments.ts";
 import type { BoundedWaits } from "../sending/bounded-waits.ts";
@@ -20,8 +21,8 @@ import { retryConflicts, type Deadline } from "./conflict-retries.ts";
 import { keptContentOf } from "./kept-content.ts";
 import { keepsTtl, keptTtlOf } from "./keep-ttl.ts";
 import { targetOf } from "../calls/target.ts";
-import type { CallRunner } from "../sending/call-runner.ts";
-import type { KeyQueue } from "../sending/key-queue.ts";
+import type { Sender } from "../sending/sender.ts";
+import type { Hold } from "../sending/order/hold.ts";
 
 const OUT_OF_TIME = "reading and merging took up the whole timeout; nothing was written";
 /** Maximum number of idle keys whose contention backoff is remembered. */
@@ -41,6 +42,7 @@ interface UpdateContext {
   readonly modules: ClientModules;
   readonly backoff: ContentionBackoff;
   readonly waits: BoundedWaits;
+  readonly hold: Hold;
 }
 
 /**
@@ -48,16 +50,14 @@ interface UpdateContext {
  * concurrent ones would only conflict with each other.
  */
 export class KeyUpdates {
-  readonly #runner: CallRunner;
-  readonly #queue: KeyQueue;
+  readonly #sender: Sender;
   readonly #context: Pick<UpdateContext, "calls" | "modules" | "waits">;
   /** Of the keys without a running update, the least recently used first. */
   readonly #backoffs = new Map<string, ContentionBackoff>();
 
-  constructor(calls: Calls, runner: CallRunner, modules: ClientModules) {
-    this.#runner = runner;
-    this.#queue = runner.newKeyQueue();
-    this.#context = { calls, modules, waits: runner.waits };
+  constructor(calls: Calls, sender: Sender, modules: ClientModules) {
+    this.#sender = sender;
+    this.#context = { calls, modules, waits: sender.waits };
   }
 
   run(
@@ -70,19 +70,18 @@ export class KeyUpdates {
     const keyCopy = copyOfKey(key);
     const context = { ...this.#context, options: { ...spreadable(options), timeoutMs } };
     const id = targetOf(key, bucket, {});
-    const task = async (): Promise<WriteResult | undefined> => {
+    return this.#sender.hold({ hasFunction: true }, async (hold) => {
+      hold.claim(id, "write");
+      if (session !== undefined) hold.claim(session, "write");
+      await hold.turn({ timeoutMs, signal });
       const backoff = this.#backoffs.get(id) ?? new ContentionBackoff(this.#context.modules.random);
       this.#backoffs.delete(id);
       try {
-        return await update(keyCopy, merge, { ...context, backoff });
+        return await update(keyCopy, merge, { ...context, backoff, hold });
       } finally {
         if (!backoff.isFree) this.#remember(id, backoff);
       }
-    };
-    if (this.#runner.isOrdered) return this.#runner.hold(id, { timeoutMs, signal, session }, task);
-    return this.#queue.run(id, { timeoutMs, signal, access: "write" }, () =>
-      this.#runner.hold(id, { timeoutMs, signal, session }, task),
-    );
+    });
   }
 
   #remember(id: string, backoff: ContentionBackoff): void {
@@ -99,13 +98,13 @@ export class KeyUpdates {
 async function update(
   key: Key,
   merge: Merge<Value>,
-  { options, calls, modules, backoff, waits }: UpdateContext,
+  { options, calls, modules, backoff, waits, hold }: UpdateContext,
 ): Promise<WriteResult | undefined> {
   const { roundsMax, timeoutMs, signal } = options;
   const firstMs = backoff.begin(modules.now());
   if (firstMs > 0) await modules.sleep(firstMs, signal);
   return retryConflicts(
-    (deadline) => readAndWrite(key, merge, { options, calls, waits, ...deadline }),
+    (deadline) => readAndWrite(key, merge, { options, calls, waits, hold, ...deadline }),
     { what: "update", roundsMax, timeoutMs, signal },
     { ...modules, backoff },
   );
@@ -119,12 +118,13 @@ async function readAndWrite(
     options,
     calls,
     waits,
+    hold,
     sharedStart,
     leftMs,
-  }: Pick<UpdateContext, "options" | "calls" | "waits"> & Deadline,
+  }: Pick<UpdateContext, "options" | "calls" | "waits" | "hold"> & Deadline,
 ): Promise<WriteResult | undefined> {
   const {
-    bucket,
+    bucket = DEFAULT_BUCKET,
     r,
     roundsMax: _,
     keepTtl: _keepTtl,
@@ -139,10 +139,11 @@ async function readAndWrite(
   // At once, because the merge of another update may refill the same buffer before this one is written.
   const copy = (value: Merged<Value>) =>
     value === undefined || value === null ? value : copyOfValue(value, write.contentType);
-  const merging = isThenable(returned)
-    ? Promise.resolve(returned).then(copy)
-    : Promise.resolve(copy(returned));
-  const merged = await waits.wait(merging, { timeoutMs: leftMs(), signal, detail: OUT_OF_TIME });
+  const limits = { timeoutMs: leftMs(), signal, detail: OUT_OF_TIME };
+  const merged = isThenable(returned)
+    ? await hold.awaitFunction(waits.wait(Promise.resolve(returned).then(copy), limits))
+    : copy(returned);
+  signal?.throwIfAborted();
   if (merged === undefined) return undefined;
   if (leftMs() <= 0) throw new KvError("write-unavailable", OUT_OF_TIME);
   const seen = whatWasSeen(reading);
@@ -167,7 +168,7 @@ function whatWasSeen(reading: ReadResult): Pick<PutOptions, "context" | "ifMatch
   return { ifMatch: etagOf(reading) };
 }
 
-function keepsLastWrite(bucket = "default", cause: KvError): KvError {
+function keepsLastWrite(bucket: string, cause: KvError): KvError {
   const detail = `bucket '${bucket}' keeps only the last write, so a concurrent update could be lost; update() needs mode siblings or strong`;
   return new KvError("bucket-mode-unfit", detail, {}, { cause });
 }

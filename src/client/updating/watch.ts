@@ -8,6 +8,8 @@ import {
   type RequestOptions,
   type WatchOptions,
 } from "../calls/call-options.ts";
+import { checkOptions } from "../arguments.ts";
+import { OPTIONS } from "../calls/option-names.ts";
 import { targetOf } from "../calls/target.ts";
 import { subjectOf, type Failures } from "../failures.ts";
 import type { ClientModules } from "../options.ts";
@@ -45,6 +47,7 @@ export async function* watchKey(
   options: WatchOptions,
   modules: Modules,
 ): AsyncGenerator<ReadResult, never, undefined> {
+  checkOptions(options, OPTIONS.watch);
   const { signal, unlink } = linkSignals(options.signal, modules.closing);
   try {
     return yield* readVersions(key, options, signal, modules);

@@ -54,8 +54,8 @@ test("every method rejects an unknown option by name and sends nothing", async (
     () => client.admin.cluster(node.url, wrong),
     () => client.admin.ready(node.url, wrong),
   ];
-  for (const call of calls)
-    expect(await typeErrorOf(call)).toContain("no option 'ttl': did you mean ttlSeconds?");
+  for (const call of calls) expect(await typeErrorOf(call)).toContain("no option 'ttl': ");
+  expect(await typeErrorOf(calls[1] as () => unknown)).toContain("did you mean ttlSeconds?");
   expect(node.requests).toEqual([]);
 });
 
@@ -114,6 +114,58 @@ test("delete and update reject the option ifAbsent instead of ignoring it", asyn
   expect(await typeErrorOf(() => client.update("k", () => "v", options))).toContain(refused);
 });
 
+test("a method rejects the options of others and lists its own, but reads and writes can share their quorums", async () => {
+  await using node = await FakeNode.open(({ method }) => (method === "GET" ? found("v") : WRITTEN));
+  await using client = new KvClient({ endpoints: node.url });
+  const calls: readonly (readonly [object, (options: object) => unknown])[] = [
+    [{ ttlSeconds: 5 }, (options) => client.get("k", options)],
+    [{ ttlSeconds: 5 }, (options) => client.delete("k", options)],
+    [{ ifMatch: "*" }, (options) => client.batch([{ op: "get", key: "k", ...options }])],
+    [{ w: "all" }, (options) => client.batch([{ op: "delete", key: "k" }], options)],
+    [{ since: "now" }, (options) => client.listPage(options)],
+    [{ since: "now" }, (options) => client.countKeys(options)],
+    [{ prefix: "a" }, (options) => client.watch("k", options).next()],
+    [{ r: 1 }, (options) => client.changesPage("b", options)],
+    [{ waitMs: 1 }, (options) => client.changes("b", options).next()],
+    [{ prefix: "a" }, (options) => client.admin.buckets(options)],
+  ];
+  for (const [options, call] of calls) {
+    const expected = `does not take the option ${Object.keys(options).join()}: its options are`;
+    expect.soft(await typeErrorOf(() => call(options)), String(call)).toContain(expected);
+  }
+  expect(await typeErrorOf(() => client.changesPage("b", untyped('{ "nonsense": 1 }')))).toMatch(
+    /the options are timeoutMs, signal, since, prefix, pageLimit, values, waitMs$/,
+  );
+  expect(node.requests).toEqual([]);
+  const shared = { bucket: "b", r: "all", w: "all", durability: "sync" } as const;
+  await client.put("k", "v", shared);
+  expect((await client.get("k", shared)).text()).toBe("v");
+});
+
+test("a write rejects a bucket that is undefined, but needs none, and neither does a read", async () => {
+  await using node = await FakeNode.open(({ method }) => (method === "GET" ? found("v") : WRITTEN));
+  await using client = new KvClient({ endpoints: node.url });
+  const unset = { bucket: undefined };
+  const writes: readonly (() => unknown)[] = [
+    () => client.put("k", "v", unset),
+    () => client.delete("k", unset),
+    () => client.update("k", () => "v", unset),
+    () => client.touch("k", { ...unset, ttlSeconds: 1 }),
+    () => client.increment("k", unset),
+    () => client.refund("k", unset),
+    () => client.batch([{ op: "delete", key: "k", ...unset }]),
+    () => client.transaction().delete("k", unset),
+    () => client.transact((tx) => tx.put("k", "v", unset)),
+    () => client.tryLock("k", unset),
+    () => client.register("s", "i", "v", unset),
+  ];
+  for (const write of writes)
+    expect.soft(await typeErrorOf(write), String(write)).toContain("bucket must not be undefined");
+  expect(node.requests).toEqual([]);
+  await client.update("k", () => "v");
+  expect((await client.get("k", unset)).text()).toBe("v");
+});
+
 test("a write rejects a guard that it would ignore, and sends nothing", async () => {
   await using node = await FakeNode.open(() => WRITTEN);
   await using client = new KvClient({ endpoints: node.url });
@@ -148,14 +200,14 @@ test("the client accepts loosely typed options from JavaScript callers, such as 
     () => WRITTEN,
     () => found("v"),
   );
-  // Environment variables are strings, and callers often reuse one options object for all calls.
+  // Environment variables are strings.
   const limits = untyped('{ "attemptsMax": "2", "timeoutMs": "5000", "retryBurst": null }');
   await using client = new KvClient({ endpoints: [new URL(node.url) as never], ...(limits as {}) });
   const options = untyped(
     '{ "ttlSeconds": "60", "w": "2", "bucket": 5, "writeId": 17, "keepTtl": null }',
   ) as object;
   await client.put("k", "v", options);
-  expect((await client.get("k", options)).kind).toBe("value");
+  expect((await client.get("k", untyped('{ "bucket": 5, "keepTtl": null }'))).kind).toBe("value");
   const [put] = node.requests;
   expect(put?.search).toContain("w=2&ttl=60");
   expect(put?.headers["kv-write-id"]).toBe("17");

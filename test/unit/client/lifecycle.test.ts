@@ -1,6 +1,6 @@
 // `manualClock` freezes timers until the test advances them.
 import { PassThrough } from "node:stream";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FakeNode, found, siblings, WRITTEN } from "../../support/fakes/fake-node.ts";
@@ -95,4 +95,21 @@ test("locks, renewals, health checks and writes proceed while long polls are at 
   expect(await lease.release()).toBe(true);
   control.abort();
   await Promise.allSettled(polls);
+});
+
+test("watches beyond watchesMax get one warning, and those within it none", async () => {
+  const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  await using node = await FakeNode.open(({ query }) => (query.has("wait") ? "hang" : found("v")));
+  await using client = new KvClient({ endpoints: node.url, watchesMax: 2 });
+  const warnings: number[] = [];
+  for (const key of ["a", "b", "c", "d"]) {
+    const watch = client.watch(key);
+    await watch.next();
+    void watch.next().catch(() => undefined);
+    await client.get(key);
+    warnings.push(warn.mock.calls.length);
+  }
+  expect(warnings).toEqual([0, 0, 1, 1]);
+  expect(warn.mock.calls[0]?.[0]).toContain("watchesMax");
 });

@@ -36,13 +36,13 @@ function times<T>(count: number, call: (key: string) => Promise<T>): Promise<T[]
   return Promise.all(Array.from({ length: count }, (_, nth) => call(`k${nth}`)));
 }
 
-test("a client sends 256 concurrent calls as 4 batches, and a single call as a plain request", async () => {
+test("a client sends 256 concurrent calls as 3 batches, and a single call as a plain request", async () => {
   await manualClock();
   await using node = await FakeNode.open(withBatchSupport(succeeds));
   await using client = new KvClient({ endpoints: node.url });
   await times(256, (key) => client.put(key, "v"));
   await client.get("k");
-  expect(batchSizesAt(node)).toEqual([64, 64, 64, 64, 1]);
+  expect(batchSizesAt(node)).toEqual([86, 85, 85, 1]);
   expect(node.requests.at(-1)?.method).toBe("GET");
 });
 
@@ -195,7 +195,7 @@ test("a busy client (16 calls in flight) also batches calls that are a process.n
 
 test.for([
   { inFlight: 128, calls: 4, waitMs: 20 },
-  { inFlight: 128, calls: 40, waitMs: 0 },
+  { inFlight: 128, calls: 64, waitMs: 0 },
   { inFlight: 64, calls: 4, waitMs: 0 },
 ])(
   "with $inFlight calls in flight, $calls more wait $waitMs ms for a fuller batch",

@@ -84,6 +84,8 @@ export function callOrderIsPreserved({ hasFaults }: { readonly hasFaults: boolea
       const earlier = latest.get(`${key} ${isRead ? "write" : "call"}`);
       if (earlier !== undefined && position < earlier.position)
         yield `${id} overtook ${earlier.id}`;
+      // A stream takes its place when it has ended, so later calls may come before it.
+      if (kind === "stream") continue;
       for (const name of isRead ? [`${key} call`] : [`${key} call`, `${key} write`]) {
         if (position > (latest.get(name)?.position ?? -1)) latest.set(name, { id, position });
       }

@@ -3,8 +3,6 @@ import type { Delivery } from "./scenario.ts";
 import { MemorySocket, type Request } from "./socket.ts";
 import type { ModelStore, Operation } from "./store.ts";
 
-/** This endpoint is a node of 0.11.0, which rejects the parameter `ordered`. */
-const PREVIOUS_RELEASE_PORT = 2;
 const LATE_MS = 3_000;
 const DOWN_MS = 700;
 /** How often a long poll checks its key. */
@@ -56,7 +54,7 @@ export class ModelNetwork {
     const reply =
       fault === "unavailable"
         ? problem("starting-or-draining")
-        : await this.#execute(request, socket, port);
+        : await this.#execute(request, socket);
     await sleep(responseMs);
     if (fault === "reset") socket.fail("ECONNRESET");
     else if (fault !== "hang") socket.respond(reply);
@@ -67,8 +65,8 @@ export class ModelNetwork {
     for (const [socket, its] of this.#ports) if (its === port) socket.fail("ECONNRESET");
   }
 
-  async #execute(request: Request, socket: MemorySocket, port: number): Promise<Reply> {
-    if (request.method === "POST") return respondTo(request, this.#store, port);
+  async #execute(request: Request, socket: MemorySocket): Promise<Reply> {
+    if (request.method === "POST") return respondTo(request, this.#store);
     const query = request.url.searchParams;
     const waitMs = query.has("wait") ? Number(query.get("timeout")) : 0;
     for (let waitedMs = POLL_MS; ; waitedMs += POLL_MS) {
@@ -80,11 +78,17 @@ export class ModelNetwork {
   }
 }
 
-/** The immediate response of the node at this port. */
-export function respondTo(request: Request, store: ModelStore, port: number): Reply {
+/** The immediate response of a node. */
+export function respondTo(request: Request, store: ModelStore): Reply {
   if (request.method !== "POST") return store.apply(operationOf(request));
+  if (request.url.pathname === "/v1/transaction") {
+    const { key64 } = JSON.parse(request.body).operations[0];
+    return store.cancel(
+      Buffer.from(key64, "base64url").toString(),
+      request.headers.get("kv-write-id"),
+    );
+  }
   const ordered = request.url.searchParams.get("ordered");
-  if (ordered !== null && port === PREVIOUS_RELEASE_PORT) return problem("parameter-invalid");
   // A client must not rely on an order that it has not demanded.
   const arrange = <T>(all: readonly T[]) => (ordered === "true" ? all : all.toReversed());
   const replies = arrange(operationsOf(request)).map((each) => store.apply(each));

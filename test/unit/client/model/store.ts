@@ -21,6 +21,7 @@ export interface Version {
 /** The model of a `strong` bucket: one copy of each key, with all of its versions. */
 export class ModelStore {
   readonly #versions = new Map<string, readonly Version[]>();
+  readonly #cancelled = new Set<string>();
 
   versionsOf(key: string): readonly Version[] {
     return this.#versions.get(key) ?? [];
@@ -35,6 +36,14 @@ export class ModelStore {
     return operation.op === "get" ? this.#read(operation) : this.#write(operation);
   }
 
+  /** A retried transaction whose check fails, so that its write id is recorded. */
+  cancel(key: string, writeId = ""): Reply {
+    if (this.versionsOf(key).some((version) => version.writeId === writeId))
+      return problem("write-id-reused");
+    this.#cancelled.add(writeId);
+    return problem("condition-unmet", { index: 0 });
+  }
+
   #read({ key, ifNoneMatch }: Operation): Reply {
     const live = this.live(key);
     if (live === undefined) {
@@ -45,6 +54,7 @@ export class ModelStore {
   }
 
   #write({ key, value, writeId = "", ifMatch, ifNoneMatch, ttl = Infinity }: Operation): Reply {
+    if (this.#cancelled.has(writeId)) return problem("write-id-reused");
     const versions = this.versionsOf(key);
     const repeated = versions.find((version) => version.writeId === writeId);
     if (repeated) return repeated.value === value ? written(repeated) : problem("write-id-reused");

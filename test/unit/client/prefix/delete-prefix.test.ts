@@ -56,6 +56,7 @@ function scripted({ keys = 35, size, bucket = {}, onList, onDelete }: Script = {
       const sized = size !== undefined && { metadata: page.map(() => ({ size })) };
       return { ...sized, keys: page, folders: [], cursor, quorum };
     },
+    get: () => Promise.reject(new Error("only a deletion in call order reads keys")),
     async delete(key: string | Uint8Array, options: DeleteOptions): Promise<void> {
       await onDelete?.(Number(key), options);
       seen.deleted.push(Number(key));

@@ -1,67 +1,170 @@
 // One client's calls on a key, none of which awaits the one before, against a model of a `strong` bucket.
-import { expect, test } from "vitest";
-import { Session, type ClientOptions } from "../../../../src/client/client.ts";
-import { problem, type Reply } from "../../../support/fakes/fake-node.ts";
+import { expect, test, vi } from "vitest";
+import { Session, type ClientOptions, type PutOptions } from "../../../../src/client/client.ts";
+import { problem, WRITTEN, type Reply } from "../../../support/fakes/fake-node.ts";
 import { operationsOf, respondTo } from "../model/network.ts";
 import { ModelStore } from "../model/store.ts";
 import { errorOf } from "../support.ts";
 import { VirtualEndpoints, type Arrival } from "./virtual-endpoints.ts";
 
-/** @param port 2 is a node of 0.11.0, which keeps no order in a batch */
-async function open(options: Partial<ClientOptions> = {}, port = 1) {
+async function open(options: Partial<ClientOptions> = {}) {
   const store = new ModelStore();
-  const serve = (request: Arrival): Reply => respondTo(request, store, port);
+  const serve = (request: Arrival): Reply => respondTo(request, store);
   const net = await VirtualEndpoints.open(serve);
+  const kv = net.client([1], options);
+  // A response shows the client that the bucket keeps no siblings.
+  await net.run(kv.put("first", ""));
+  net.requests = [];
   const values = (key = "k") => store.versionsOf(key).map(({ value }) => value);
   const sizes = () => net.requests.map((request) => operationsOf(request).length);
-  return { net, kv: net.client([port], options), serve, store, values, sizes };
+  /** A put under the caller's own write id is never merged. */
+  const putEach = (all: readonly string[]) =>
+    all.map((value) => kv.put("k", value, { writeId: `w${value}` }));
+  return { net, kv, serve, store, values, sizes, putEach };
 }
 
 const numbers = (count: number): string[] => Array.from({ length: count }, (_, at) => `${at}`);
 const pause = (ms: number) => new Promise((resolve) => void setTimeout(resolve, ms));
 
-test("the writes that wait for a key travel together, 16 at a time, with the reads after them", async () => {
+test("of the puts that wait for a key only the last is sent, and the gets between them see their own", async () => {
   const { net, kv, values, sizes } = await open();
-  const puts = numbers(20).map((value) => kv.put("k", value));
+  const calls = ["a", "b", "c"].map(async (value) =>
+    Promise.all([kv.put("k", value), kv.get("k")]),
+  );
+  const pairs = await net.run(Promise.all(calls));
+  expect([values(), sizes()]).toEqual([["c"], [1]]);
+  expect(pairs.map(([, read]) => read.text())).toEqual(["a", "b", "c"]);
+  for (const [{ etag, writeId }, read] of pairs) expect(read).toMatchObject({ etag, writeId });
+  const stale = kv.put("k", "d", { ifMatch: pairs[0]?.[0].etag ?? "" });
+  expect((await net.run(errorOf(stale))).code).toBe("condition-unmet");
+});
+
+test.for<[string, PutOptions]>([
+  ["W", { w: "all" }],
+  ["TTL", { ttlSeconds: 9 }],
+  ["content type", { contentType: "text/html" }],
+  ["write id", { writeId: "mine" }],
+  ["session", { session: new Session() }],
+  ["condition", { ifAbsent: true }],
+])("a put with its own %s is not superseded", async ([, options]) => {
+  const { net, kv, values } = await open();
+  await net.run(Promise.all([kv.put("k", "a", options), kv.put("k", "b")]));
+  expect(values()).toEqual(["a", "b"]);
+});
+
+test("puts in a siblings bucket are not superseded", async () => {
+  const { net, kv, sizes } = await open();
+  net.serve = () => ({ ...WRITTEN, headers: { ...WRITTEN.headers, "kv-context": "c" } });
+  // The client learns of the bucket's new mode only from this response, and sends the superseded put after all.
+  await net.run(Promise.all([kv.put("k", "a"), kv.put("k", "b")]));
+  await net.run(Promise.all([kv.put("k", "c"), kv.put("k", "d")]));
+  expect([net.requests.map(({ body }) => body), sizes()]).toEqual([
+    ["b", "a", "c", "d"],
+    [1, 1, 1, 1],
+  ]);
+});
+
+test.for([0, 1, 2])(
+  "a put that is too large fails alone, and no get sees it (at %i)",
+  async (at) => {
+    const { net, kv, serve } = await open({ autoBatch: false });
+    net.serve = (request) =>
+      request.body.length > 9 ? problem("value-too-large") : serve(request);
+    const values = ["a", "b", "c"].with(at, "x".repeat(10));
+    const calls = values.flatMap((value) => [
+      kv.put("k", value).then(
+        () => "ok",
+        ({ code }) => code,
+      ),
+      kv.get("k").then((read) => read.text()),
+    ]);
+    const expected = ["ok", "a", "ok", "b", "ok", "c"];
+    expect(await net.run(Promise.all(calls))).toEqual(
+      expected.toSpliced(2 * at, 2, "value-too-large", expected[2 * at - 1] as string),
+    );
+  },
+);
+
+test("if the last put has an unknown outcome, so have those before it, and no get sees a later put", async () => {
+  const { net, kv, serve } = await open({ attemptsMax: 1 });
+  net.serve = (request) => (request.method === "PUT" ? (serve(request), "reset") : serve(request));
+  const failed = [kv.put("k", "a"), kv.get("k"), kv.put("k", "b")].map(errorOf);
+  const [read, ...errors] = await net.run(Promise.all([kv.get("k"), ...failed]));
+  expect(read.text()).toBe("b");
+  expect(errors.map(({ code, outcome }) => `${code} ${outcome}`)).toEqual([
+    "write-unknown unknown",
+    "read-unavailable not-applied",
+    "write-unknown unknown",
+  ]);
+});
+
+test("a put that is aborted takes no part before it is sent, and ends no other call afterwards", async () => {
+  const { net, kv, values } = await open();
+  const [early, late] = [new AbortController(), new AbortController()];
+  net.delayMs = () => (late.abort(), 1);
+  const calls = [
+    kv.put("k", "a"),
+    kv.put("k", "b", { signal: late.signal }),
+    kv.put("k", "c", { signal: early.signal }),
+    kv.get("k").then((read) => read.text()),
+  ];
+  early.abort();
+  const ends = await net.run(Promise.allSettled(calls));
+  expect(ends.map(({ status }) => status)).toEqual([
+    "fulfilled",
+    "rejected",
+    "rejected",
+    "fulfilled",
+  ]);
+  expect([values(), await calls[3]]).toEqual([["b"], "b"]);
+});
+
+test("100,000 puts of one key succeed, although making them takes longer than their timeout", async () => {
+  const { net, kv, values } = await open({ timeoutMs: 1_000 });
+  const first = kv.put("k", "first");
+  const puts = numbers(100_000).map((value) => kv.put("k", value));
+  // Time passes, but no timer fires and nothing is sent while the program keeps the event loop busy.
+  const now = performance.now.bind(performance);
+  vi.spyOn(performance, "now").mockImplementation(() => now() + 5_000);
+  await net.run(Promise.all([first, ...puts]));
+  expect(values().at(-1)).toBe("99999");
+  expect(values().length).toBeLessThan(110);
+});
+
+test("writes that cannot be merged travel together, 16 at a time, with the reads after them", async () => {
+  const { net, kv, values, sizes, putEach } = await open();
+  const puts = putEach(numbers(20));
   const [read] = await net.run(Promise.all([kv.get("k"), kv.delete("k"), ...puts]));
   expect([read.text(), values()]).toEqual(["19", [...numbers(20), undefined]]);
   expect(sizes()).toEqual([1, 16, 4, 1]);
 });
 
-test("a node that keeps no order gets a key's writes one by one, and other keys' still in batches", async () => {
-  const { net, kv, values, sizes } = await open({}, 2);
-  await net.run(Promise.all(numbers(6).map((value) => kv.put("k", value))));
-  await net.run(Promise.all(numbers(8).map((key) => kv.put(key, "v"))));
-  expect(values()).toEqual(numbers(6));
-  expect(sizes()).toEqual([1, 5, 1, 1, 1, 1, 1, 8]);
-});
-
 test("on a slow disk, fewer writes travel together, and none times out", async () => {
-  const { net, kv, sizes } = await open();
+  const { net, sizes, putEach } = await open();
   net.delayMs = (request) => 300 * operationsOf(request).length;
-  await net.run(Promise.all(numbers(40).map((value) => kv.put("k", value))));
+  await net.run(Promise.all(putEach(numbers(40))));
   expect(Math.max(...sizes())).toBeLessThanOrEqual(2);
 });
 
 test("after a lost response, each write applies once, and a read sees no later write", async () => {
-  const { net, kv, serve, values } = await open();
+  const { net, kv, serve, values, putEach } = await open();
   net.serve = (request) => {
     const reply = serve(request);
     return request.method === "POST" ? "reset" : reply;
   };
-  const puts = numbers(4).map((value) => kv.put("k", value));
+  const puts = putEach(numbers(4));
   const [read] = await net.run(Promise.all([kv.get("k"), kv.put("k", "4"), ...puts]));
   expect([read.text(), values()]).toEqual(["3", numbers(5)]);
 });
 
 test("a write that fails in a batch is retried before those that the node has skipped", async () => {
-  const { net, kv, serve, values } = await open();
+  const { net, serve, values, putEach } = await open();
   const failed = (code: string, status: number) => ({ status, error: { code } });
   const skipped = failed("operation-skipped", 400);
   const results = [failed("write-unavailable", 503), skipped, skipped];
   net.serve = (request) =>
     request.method === "POST" ? { status: 207, body: JSON.stringify({ results }) } : serve(request);
-  await net.run(Promise.all(numbers(4).map((value) => kv.put("k", value))));
+  await net.run(Promise.all(putEach(numbers(4))));
   expect(values()).toEqual(numbers(4));
 });
 
@@ -82,16 +185,6 @@ test("concurrent increments of a counter share one request, and get their own re
     "limited 2",
   ]);
   expect([sizes(), net.requests[0]?.url.searchParams.has("ordered")]).toEqual([[3], false]);
-});
-
-test("a call that cannot wait in the backlog does not overtake one that does", async () => {
-  const { net, kv, values } = await open({ connectionsMax: 4 });
-  const others = numbers(1_300).map((key) => kv.put(key, "v"));
-  const calls = [kv.put("k", "first"), kv.put("k", "second", { session: new Session() })];
-  // This one takes its place, and is rejected only when it starts.
-  const invalid = errorOf(kv.put("k", "\ud800"));
-  await net.run(Promise.all([...others, ...calls, invalid, kv.delete("k")]));
-  expect(values()).toEqual(["first", "second", undefined]);
 });
 
 test.for([{}, { session: new Session() }])(
@@ -115,20 +208,140 @@ test("two updates may read each other's keys", async () => {
   expect([values("a"), values("b")]).toEqual([["absent"], ["absent"]]);
 });
 
-test("a stream may take longer than the timeout, and read its own key", async () => {
+test("a stream takes its place when it has ended, however long it takes, and a Blob when it is put", async () => {
   const { net, kv, values } = await open();
   async function* slow(): AsyncGenerator<string> {
     await pause(20_000);
-    yield (await kv.get("k")).kind;
+    yield `${(await kv.get("k")).text()} and more`;
   }
-  const put = kv.put("k", slow());
-  expect(await net.run(errorOf(kv.delete("k")))).toMatchObject({ outcome: "not-applied" });
-  await net.run(put);
-  expect(values()).toEqual(["absent"]);
+  const calls = [kv.put("k", slow()), kv.put("k", new Blob(["blob"])), kv.put("k", "some")];
+  const [read, ms] = await net.timed(kv.get("k"));
+  await net.run(Promise.all(calls));
+  expect([read.text(), ms < 100]).toEqual(["some", true]);
+  expect(values()).toEqual(["blob", "some", "some and more"]);
 });
 
-test.for([1, 2])("batch() keeps its place, and the order on each key (port %i)", async (port) => {
-  const { net, kv, serve, values } = await open({}, port);
+test.for([{}, { session: new Session() }])(
+  "a get waits for no update's function, not even for one that awaits that get (%o)",
+  async (options) => {
+    const { net, kv, values } = await open();
+    await net.run(kv.put("k", "old"));
+    let cached: Promise<string | undefined> | undefined;
+    const load = () => (cached ??= kv.get("k", options).then((read) => read.text()));
+    const updates = [1, 2].map((nth) =>
+      kv.update("k", async () => `${await load()} ${nth}`, options),
+    );
+    await net.run(Promise.all([load(), ...updates]));
+    expect(values()).toEqual(["old", "old 1", "old 2"]);
+  },
+);
+
+test("a get sees an earlier update whose async function awaits nothing, and a put behind a slow one", async () => {
+  const { net, kv } = await open();
+  const quick = [kv.update("k", async () => "quick"), kv.get("k")] as const;
+  const slow = [kv.update("k", () => pause(900).then(() => "slow")), kv.put("k", "put")];
+  const [[, first], second] = await net.run(
+    Promise.all([Promise.all(quick), kv.get("k"), ...slow]),
+  );
+  expect([first.text(), second.text()]).toEqual(["quick", "put"]);
+});
+
+test("nor does it wait for a function through another key's update in the same session", async () => {
+  const { net, kv, values } = await open();
+  const session = new Session();
+  const loaded = Promise.withResolvers<string>();
+  const updates = [
+    kv.update("a", () => loaded.promise, { session }),
+    kv.update("b", () => "b", { session }),
+  ];
+  loaded.resolve(kv.get("b").then(({ kind }) => kind));
+  await net.run(Promise.all(updates));
+  expect([values("a"), values("b")]).toEqual([["absent"], ["b"]]);
+});
+
+test("aborting a burst on one key ends all its calls, and frees the key", async () => {
+  const { net, kv, values } = await open();
+  const control = new AbortController();
+  const puts = numbers(5_000).map((value) => kv.put("k", value, { signal: control.signal }));
+  control.abort();
+  await net.run(Promise.allSettled([...puts, kv.put("k", "next")]));
+  expect(values()).toEqual(["next"]);
+});
+
+test("a full queue refuses the latest updates, not the one that has its turn", async () => {
+  const { net, kv } = await open({ waitingMax: 2 });
+  const ends = await net.run(
+    Promise.allSettled(numbers(5).map((value) => kv.update("k", () => value))),
+  );
+  expect(ends.map(({ status }) => status === "fulfilled")).toEqual([
+    true,
+    true,
+    true,
+    false,
+    false,
+  ]);
+});
+
+test("a deletePrefix with an invalid prefix fails alone", async () => {
+  const { net, kv, values } = await open();
+  const calls = [kv.put("k", "a"), errorOf(kv.deletePrefix("\ud800")), kv.put("k", "b")];
+  expect(await net.run(Promise.all(calls))).toMatchObject([{}, { code: "key-invalid" }, {}]);
+  expect(values().at(-1)).toBe("b");
+});
+
+test("the calls of an update's function come after the client's earlier calls on their keys", async () => {
+  const { net, kv, values } = await open();
+  net.delayMs = ({ method }) => (method === "GET" ? 1 : 100);
+  const earlier = [kv.put("a", "1", { writeId: "1" }), kv.put("a", "2", { writeId: "2" })];
+  const copy = kv.update("b", async () => (await kv.get("a")).text());
+  await net.run(Promise.all([...earlier, copy]));
+  expect(values("b")).toEqual(["2"]);
+});
+
+/** Fails a put of `k` as `unknown`. @returns the error, and a function that delivers its request after all */
+async function abandon({ net, kv, serve }: Awaited<ReturnType<typeof open>>) {
+  net.serve = () => "hang";
+  const error = await net.run(errorOf(kv.put("k", "late", { timeoutMs: 100 })));
+  const [late] = net.requests.splice(0);
+  net.serve = serve;
+  return { error, arrive: () => serve(late as Arrival) };
+}
+
+test("a put that has timed out is repeated before the next put, which it then cannot undo", async () => {
+  const opened = await open();
+  const { arrive } = await abandon(opened);
+  await opened.net.run(opened.kv.put("k", "next"));
+  arrive();
+  expect(opened.values()).toEqual(["late", "next"]);
+});
+
+test("it is cancelled before an update, which keeps another client's write, and its caller can still retry it", async () => {
+  const opened = await open();
+  const { net, kv, store, values } = opened;
+  const { arrive, error } = await abandon(opened);
+  store.apply({ op: "put", key: "k", value: "theirs", writeId: "theirs" });
+  await net.run(kv.update("k", ([old]) => `${old?.text()} and ours`));
+  arrive();
+  await net.run(kv.put("k", "late", { writeId: error.data.writeId, isRetry: true }));
+  expect(values()).toEqual(["theirs", "theirs and ours", "late"]);
+});
+
+test("if it can be neither repeated nor cancelled, the next put fails unsent, but only for a minute", async () => {
+  const opened = await open();
+  const { net, kv, serve, values } = opened;
+  await abandon(opened);
+  net.serve = (request) => {
+    if (request.method === "POST") return problem("bucket-mode-unfit");
+    return request.body === "late" ? "hang" : serve(request);
+  };
+  expect(await net.run(errorOf(kv.put("k", "next")))).toMatchObject({ outcome: "not-applied" });
+  await net.pass(60_000);
+  await net.run(kv.put("k", "later"));
+  expect(values()).toEqual(["later"]);
+});
+
+test("batch() keeps its place, and the order on each key", async () => {
+  const { net, kv, serve, values } = await open();
   net.serve = (request) => {
     const reply = serve(request);
     return net.requests.length === 2 ? "reset" : reply;

@@ -1,4 +1,4 @@
-// Beyond 1,024 queued calls, a `get`, `put` or `delete` waits as its bare arguments. It must behave as any other call.
+// A call that waits behind a thousand others must behave as any other.
 import { context, ROOT_CONTEXT, trace } from "@opentelemetry/api";
 import { StackContextManager } from "@opentelemetry/sdk-trace";
 import { expect, onTestFinished, test } from "vitest";
@@ -11,7 +11,7 @@ const READY = 1_024;
 /** One request at a time, in the order of the queue. */
 const SERIAL = { connectionsMax: 1, autoBatch: false, timeoutMs: 600_000 };
 
-/** Puts one call in flight and makes 1,024 wait, so that the next one joins the backlog. */
+/** Puts one call in flight, and makes 1,024 wait. */
 function fill(client: KvClient, options = {}): Promise<PromiseSettledResult<unknown>[]> {
   const puts = Array.from({ length: READY + 1 }, (_, nth) => client.put(`f${nth}`, "v", options));
   return Promise.allSettled(puts);
@@ -23,17 +23,11 @@ function keysOf({ requests }: FakeNode): readonly string[] {
   );
 }
 
-test("a long queue prepares only its first calls, and sends all in order, even after close()", async () => {
+test("a long queue sends all calls in order, even after close()", async () => {
   await using node = await FakeNode.open(() => WRITTEN);
-  let prepared = 0;
-  const client = new KvClient(
-    { ...SERIAL, endpoints: node.url },
-    { mintWriteId: () => `w${prepared++}` },
-  );
+  const client = new KvClient({ ...SERIAL, endpoints: node.url });
   const keys = Array.from({ length: 1_500 }, (_, nth) => `k${nth}`);
   const puts = Promise.all(keys.map((key) => client.put(key, "v")));
-  await Promise.resolve();
-  expect(prepared).toBe(READY + 1);
   const closed = client.close();
   await expect(client.put("late", "v")).rejects.toThrow("closed");
   await closed;
@@ -41,7 +35,7 @@ test("a long queue prepares only its first calls, and sends all in order, even a
   expect((await puts).length).toBe(keys.length);
 });
 
-test("a postponed call uses its arguments and span as they were at the call", async () => {
+test("a queued call uses its arguments and span as they were at the call", async () => {
   await using node = await FakeNode.open(storesValues());
   await using client = new KvClient({ ...SERIAL, endpoints: node.url });
   context.setGlobalContextManager(new StackContextManager().enable());
@@ -80,7 +74,7 @@ test("a postponed call uses its arguments and span as they were at the call", as
   ]);
 });
 
-test("the backlog delays no abort or invalid argument, and counts towards waitingMax", async () => {
+test("a long queue delays no abort or invalid argument, and ends at waitingMax", async () => {
   await using node = await FakeNode.open(() => "hang");
   await using client = new KvClient({ ...SERIAL, endpoints: node.url, waitingMax: READY + 2 });
   const [all, one] = [new AbortController(), new AbortController()];
@@ -95,7 +89,6 @@ test("the backlog delays no abort or invalid argument, and counts towards waitin
   expect((await errorOf(client.put("k", "v", { writeId: "a b" }))).code).toBe("header-invalid");
   const kept = client.get("k", { signal: all.signal });
   const aborted = client.get("k", { signal: one.signal });
-  // A call with a session is never postponed, so the queue itself refuses it.
   const refusals = async (session?: Session) => {
     const write = { writeId: "w", session };
     const calls = [
@@ -117,7 +110,7 @@ test("the backlog delays no abort or invalid argument, and counts towards waitin
   await expect(kept).rejects.toBe("all");
 });
 
-test("a postponed call fails one timeout after the endpoints fell silent, and names its caller", async () => {
+test("a queued call fails one timeout after the endpoints fell silent, and names its caller", async () => {
   const clock = await manualClock();
   await using node = await FakeNode.open(() => "hang");
   await using client = new KvClient({ ...SERIAL, endpoints: node.url });
@@ -138,20 +131,20 @@ test("a postponed call fails one timeout after the endpoints fell silent, and na
   all.abort();
 });
 
-test("calls that cannot be postponed do not starve the backlog", async () => {
+test("a steady stream of other calls does not starve a queued one", async () => {
   await using node = await FakeNode.open(() => WRITTEN);
   await using client = new KvClient({ ...SERIAL, endpoints: node.url });
   const all = new AbortController();
   void fill(client);
-  const postponed = client.put("postponed", "v");
+  const queued = client.put("queued", "v");
   const options = { bucket: "s", signal: all.signal, ttlSeconds: 1 };
   const touch = async (): Promise<void> => {
     while (!all.signal.aborted) await client.touch("t", options).catch(() => undefined);
   };
   for (let nth = 0; nth < READY + 10; nth++) void touch();
-  await postponed;
+  await queued;
   all.abort();
-  expect(keysOf(node).indexOf("postponed")).toBeLessThan(3 * READY);
+  expect(keysOf(node).indexOf("queued")).toBeLessThan(3 * READY);
 });
 
 test("small calls overtake any number of large writes", async () => {
@@ -169,7 +162,7 @@ test("small calls overtake any number of large writes", async () => {
   expect(keysOf(node).indexOf("small")).toBeLessThan(10);
 });
 
-test("close() waits for a postponed call although all calls before it fail unsent", async () => {
+test("close() waits for a queued call although all calls before it fail unsent", async () => {
   await using node = await FakeNode.open(() => WRITTEN);
   let minted = 0;
   const mintWriteId = (): string => (minted++ > READY ? "not valid" : "w");

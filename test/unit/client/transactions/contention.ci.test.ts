@@ -4,7 +4,7 @@ import { IncrementHistory } from "../../../../src/client/calls/increment-history
 import { Failures } from "../../../../src/client/failures.ts";
 import { limitsOf } from "../../../../src/client/options.ts";
 import type { Call } from "../../../../src/client/sending/call.ts";
-import type { CallRunner } from "../../../../src/client/sending/call-runner.ts";
+import type { Sender } from "../../../../src/client/sending/sender.ts";
 import { Transactions } from "../../../../src/client/transactions/transactions.ts";
 import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { BatchItemParser } from "../../../../src/node/http/request/batch-items.ts";
@@ -44,19 +44,20 @@ function connect(cluster: VirtualCluster, node: Operations): Transactions {
     const response = await respond(node, call, Math.max(1, begunAt + call.timeoutMs - now()));
     return call.interpret({ ...response, headers: new Map() });
   };
-  const runner = {
+  const sender = {
     operation: (run: () => unknown) => run(),
     // Each client runs one transaction at a time.
-    newKeyQueue: () => ({ run: (_: string, __: object, task: () => unknown) => task() }),
+    hold: (_: object, run: (hold: object) => unknown) => run({ claim() {}, turn() {} }),
+    abandoned: { precede: () => false, substituteFor() {} },
     onKeys: (_: unknown, __: object, read: () => unknown) => read(),
     waits: { wait: (work: unknown) => work },
     perform,
     performOnKey: perform,
-  } as unknown as CallRunner;
+  } as unknown as Sender;
   const failures = new Failures({ keysInErrors: true, plainErrors: false });
   const limits = limitsOf({ endpoints: [] });
   const increments = new IncrementHistory(limits);
-  return new Transactions(limits, { ...modules, runner, failures, increments });
+  return new Transactions(limits, { ...modules, sender, failures, increments });
 }
 
 test("32 clients that transfer between 10 accounts all succeed within the default limits", async () => {

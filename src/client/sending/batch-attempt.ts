@@ -10,136 +10,83 @@ import {
   refusalOfProblem,
   type HttpResponse,
 } from "../responses/response.ts";
-import { SignalGroups } from "../shared-signal.ts";
 import {
   ATTEMPT_TIMEOUT_MIN_MS,
   attemptAt,
   attemptMs,
-  type CallContext,
+  type Attempt,
   type Failed,
+  type Reservation,
 } from "./attempt.ts";
-import { attemptSignal, type Call } from "./call.ts";
-import type { BatchMember, BatchReservation, CoalescedAttempt, Reservation } from "./call-queue.ts";
+import type { Call } from "./call.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";
 import type { Router } from "../endpoints/router.ts";
-import type { Retries } from "./retries.ts";
+import { NO_ENDPOINTS } from "./retries.ts";
+import { mustFinish, type Ticket } from "./ticket.ts";
 
 /** How long an endpoint gets only single requests, after it has rejected a batch or failed on one in a foreign way. */
 const REJECTED_MS = 5 * 60_000;
 const FAILED_MS = 10_000;
 
 /** undefined: the call had no effect, and is sent again alone. */
-type Result = CoalescedAttempt<unknown>["result"];
+type Result = Attempt<unknown>["result"];
 
 /**
- * Makes the first attempt of a call and of its followers in one batch request. Each call gets what its own request
- * would have got, and decides about retries itself.
- * @param retries those of the leading call
+ * Makes the first attempt of several calls in one batch request. Each call gets what its own request would have got, and
+ * is retried by itself.
+ * @param needsOrder the calls are on one key, and the node must apply them in their order
+ * @throws the signal's reason if all calls have been aborted
  */
-export function leadBatch<T>(
-  call: Call<T>,
-  { reservation, followers, needsOrder = false }: BatchReservation,
-  callContext: CallContext,
-  retries: Retries,
-): Promise<CoalescedAttempt<T>> {
-  const attempt = new Promise<CoalescedAttempt<unknown>>((resolve, reject) => {
-    const members: readonly BatchMember[] = [{ call, resolve, reject }, ...followers];
-    send(members, { reservation, needsOrder }, callContext, retries).catch((error: unknown) => {
-      for (const member of members) member.reject(error);
-    });
-  });
-  return attempt as Promise<CoalescedAttempt<T>>;
-}
-
-async function send(
-  admitted: readonly BatchMember[],
+export async function attemptInBatch(
+  tickets: readonly Ticket[],
   { reservation, needsOrder }: { readonly reservation: Reservation; readonly needsOrder: boolean },
-  callContext: CallContext,
-  retries: Retries,
-): Promise<void> {
-  const { members, signal, release } = watchSignals(admitted);
-  const calls = members.map(({ call }) => call);
-  const [first] = calls;
-  if (first === undefined) return reservation.end();
+): Promise<readonly Attempt<unknown>[]> {
+  const calls = tickets.map(({ call }) => call);
+  const { call: first, site, retries } = tickets[0] as Ticket;
   const { endpoint } = reservation;
-  const sentAt = callContext.modules.now();
-  // The followers may have waited less, so the leader cannot shorten their attempt to nothing.
+  const sentAt = site.modules.now();
+  // The others may have waited less, so the first cannot shorten their attempt to nothing.
   const { timeoutMs } = first;
   const remainingMs = Math.max(
     timeoutMs - retries.waitedMs,
     Math.min(timeoutMs, ATTEMPT_TIMEOUT_MIN_MS),
   );
-  const untried = callContext.endpoints.untried(new Set());
-  const limitMs = attemptMs(first, { remainingMs, attempt: 1, untried }, callContext.limits);
-  const canFailOver = (): boolean => retries.canFailOver(calls);
+  const untried = site.endpoints.untried(NO_ENDPOINTS);
+  const limitMs = attemptMs(first, { remainingMs, attempt: 1, untried }, site.limits);
   const plan = {
     timeoutMs: Math.min(remainingMs, limitMs),
+    signal: signalOfAll(tickets),
     nth: 1,
-    canFailOver,
+    canFailOver: () => !tickets.some(mustFinish) && retries.canFailOver(),
     calls: calls.length,
     errorsIn,
   };
-  try {
-    const mayWaive = !callContext.limits.ordered && endpoint.batching.takesOrder;
-    const ordered = needsOrder || (mayWaive && repeatsKey(calls) ? false : undefined);
-    const batch = batchCall(first, calls, {
-      endpoint,
-      router: callContext.router,
-      signal,
-      ordered,
-    });
-    const outcome = await attemptAt(reservation, batch, plan, callContext);
-    for (const [at, member] of members.entries()) {
-      const result =
-        "value" in outcome ? outcome.value[at] : withoutResponse(outcome, member.call, first);
-      member.resolve({ kind: "coalesced", endpoint, sentAt, result });
-    }
-  } finally {
-    release();
-  }
-}
-
-interface Watched {
-  /** The calls that have not been aborted yet. */
-  readonly members: readonly BatchMember[];
-  /** Aborts when all calls have been aborted. */
-  readonly signal: AbortSignal | undefined;
-  readonly release: () => void;
-}
-
-/** Rejects each call as soon as its signal aborts. The request continues for the others. */
-function watchSignals(admitted: readonly BatchMember[]): Watched {
-  if (admitted.every(({ call }) => call.signal === undefined)) {
-    return { members: admitted, signal: undefined, release: () => undefined };
-  }
-  const abandoned = new AbortController();
-  const members: BatchMember[] = [];
-  let aborted = 0;
-  const bySignal = new SignalGroups<BatchMember>((member, reason) => {
-    member.reject(reason);
-    aborted += 1;
-    if (aborted === members.length) abandoned.abort(reason);
+  const ordered = needsOrder || (!site.limits.ordered && repeatsKey(calls) ? false : undefined);
+  const batch = batchCall(first, calls, { endpoint, router: site.router, ordered });
+  const outcome = await attemptAt(reservation, batch, plan, site);
+  return calls.map((call, at) => {
+    const result = "value" in outcome ? outcome.value[at] : withoutResponse(outcome, call, first);
+    return { isBatched: true, endpoint, sentAt, result };
   });
-  for (const member of admitted) {
-    const { signal } = member.call;
-    if (signal?.aborted === true) member.reject(signal.reason);
-    else members.push(member);
-    const ending = attemptSignal(member.call);
-    if (ending?.aborted === false) bySignal.add(ending, member);
-  }
-  const release = (): void => {
-    for (const member of members) {
-      if (member.call.signal !== undefined) bySignal.delete(member.call.signal, member);
-    }
+}
+
+/** Aborts once all calls have been aborted. Until then, the request continues for the others. */
+function signalOfAll(tickets: readonly Ticket[]): AbortSignal | undefined {
+  if (tickets.some((each) => each.call.signal === undefined || each.finishesAttempt))
+    return undefined;
+  const all = new AbortController();
+  let wanted = tickets.length;
+  const onAbort = (): void => {
+    if (--wanted === 0) all.abort();
   };
-  return { members, signal: abandoned.signal, release };
+  for (const ticket of tickets) ticket.onAbort = onAbort;
+  return all.signal;
 }
 
 interface BatchContext {
   readonly endpoint: Endpoint;
   readonly router: Router;
-  readonly signal: AbortSignal | undefined;
-  /** The query parameter. With true, a node that would not keep the order rejects the batch. */
+  /** The query parameter. */
   readonly ordered: boolean | undefined;
 }
 
@@ -152,7 +99,7 @@ function repeatsKey(calls: readonly Call<unknown>[]): boolean {
 function batchCall(
   { method, target, headers: { traceparent, tracestate }, timeoutMs }: Call<unknown>,
   calls: readonly Call<unknown>[],
-  { endpoint, router, signal, ordered }: BatchContext,
+  { endpoint, router, ordered }: BatchContext,
 ): Call<readonly Result[]> {
   const { operations, indexes } = operationsOf(calls);
   const body = textBytes(JSON.stringify({ operations }));
@@ -170,13 +117,9 @@ function batchCall(
     ...(reads ? { body } : { body: undefined, batchBody: () => body }),
     writeId: undefined,
     timeoutMs,
-    signal,
+    signal: undefined,
     interpret: (response) => {
       const results = resultsOf(response, operations.length);
-      if (ordered !== undefined && problemOf(response)?.get("code") === "parameter-invalid") {
-        endpoint.batching.suspendOrder(REJECTED_MS);
-        return { value: calls.map(() => undefined) };
-      }
       if (results === undefined) return { value: withoutResults(response, calls, endpoint) };
       if (reads) endpoint.batching.observeReads(operations.length, response.body.length);
       const [sample] = results;

@@ -1,10 +1,13 @@
-// `KeyQueue` orders a client's calls per key, like a fair read-write lock. `run(key, request,
-// task)` queues a task, which does not time out while the tasks ahead of it keep succeeding.
+// `CallOrder` orders a client's calls per key, like a fair readers-writer lock. A task does not time out while the
+// tasks ahead of it keep succeeding.
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { KeyQueue, type KeyRequest } from "../../../../src/client/sending/key-queue.ts";
+import type { Access } from "../../../../src/client/sending/call.ts";
+import { CallOrder, type WaitLimits } from "../../../../src/client/sending/order/call-order.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { errorOf } from "../support.ts";
+
+type KeyRequest = WaitLimits & { readonly access: Access };
 
 const READ: KeyRequest = { access: "read", timeoutMs: 100 };
 const WRITE: KeyRequest = { access: "write", timeoutMs: 100 };
@@ -12,10 +15,19 @@ const WRITE: KeyRequest = { access: "write", timeoutMs: 100 };
 /** Running timers until none is left might never end, because other files share this worker. */
 const LONG_ENOUGH_MS = 60_000;
 
-beforeEach(() => void vi.useFakeTimers({ now: 0 }));
+beforeEach(() => void vi.useFakeTimers({ now: 0, toFake: ["setTimeout", "clearTimeout", "Date"] }));
 afterEach(() => void vi.useRealTimers());
 
-const newQueue = (waitingMax = 10_000) => new KeyQueue({ waitingMax }, { now: () => Date.now() });
+function newQueue(waitingMax = 10_000, stalledSince: number | undefined = undefined) {
+  const order = new CallOrder(
+    { waitingMax },
+    { now: () => Date.now(), stalledSince: () => stalledSince },
+  );
+  return {
+    run: <T>(path: string, { access, ...limits }: KeyRequest, task: () => Promise<T>) =>
+      order.run([{ path, access }], limits, task),
+  };
+}
 
 /** A task that takes `ms`, and returns the time at which it started. */
 function taskLasting(ms: number): () => Promise<number> {
@@ -30,7 +42,7 @@ async function finished<T>(calls: readonly Promise<T>[]): Promise<T[]> {
   return results;
 }
 
-test("KeyQueue runs a key's writes one at a time and its consecutive reads together, without blocking other keys", async () => {
+test("CallOrder runs a key's writes one at a time and its consecutive reads together, without blocking other keys", async () => {
   const queue = newQueue();
   const calls = [WRITE, READ, READ, WRITE, READ].map((each) =>
     queue.run("a", each, taskLasting(60)),
@@ -40,7 +52,7 @@ test("KeyQueue runs a key's writes one at a time and its consecutive reads toget
   expect(await finished(calls)).toEqual([0, 60, 60, 120, 180, 0]);
 });
 
-test("KeyQueue runs 10,000 queued calls on one key in order, and rejects a call when it is full", async () => {
+test("CallOrder runs 10,000 queued calls on one key in order, and rejects a call when it is full", async () => {
   const queue = newQueue();
   let next = 0;
   const count = () => queue.run("a", WRITE, () => Promise.resolve(next++));
@@ -51,13 +63,13 @@ test("KeyQueue runs 10,000 queued calls on one key in order, and rejects a call 
   expect(vi.getTimerCount()).toBe(0);
 });
 
-test("KeyQueue runs a queued task in the async context of its own caller", async () => {
+test("CallOrder runs a queued task in the async context of its own caller", async () => {
   const [queue, storage] = [newQueue(), new AsyncLocalStorage<number>()];
   const call = () => queue.run("a", WRITE, () => Promise.resolve(storage.getStore()));
   expect(await Promise.all([1, 2].map((id) => storage.run(id, call)))).toEqual([1, 2]);
 });
 
-test("aborted KeyQueue calls reject immediately, but a task that is already running blocks its key until it ends", async () => {
+test("aborted CallOrder calls reject immediately, but a task that is already running blocks its key until it ends", async () => {
   const queue = newQueue();
   const control = new AbortController();
   const abortable = () => queue.run("a", { ...WRITE, signal: control.signal }, taskLasting(30));
@@ -70,7 +82,7 @@ test("aborted KeyQueue calls reject immediately, but a task that is already runn
 });
 
 test("a call queued behind a hung call fails as not-applied after one and a half timeouts", async () => {
-  const queue = newQueue();
+  const queue = newQueue(1, 0);
   void queue.run("a", WRITE, taskLasting(5_000));
   const failed = errorOf(queue.run("a", WRITE, taskLasting(1)));
   await vi.advanceTimersByTimeAsync(152);

@@ -1,0 +1,46 @@
+import type { Socket } from "node:net";
+import {
+  SIMULATED_CONNECTOR,
+  type Connector,
+} from "../../../../src/client/endpoints/simulated-connector.ts";
+
+const globals = globalThis as { [SIMULATED_CONNECTOR]?: () => Connector };
+
+/** A buffering gateway in a simulation. It passes a held request on later, although its client has given up. */
+export class Gateway {
+  lateRequests = 0;
+  #heldUntil = 0;
+  #delayMs = 0;
+
+  /** Call it within the simulation, before the clients are created. */
+  constructor() {
+    const connect = (globals[SIMULATED_CONNECTOR] as () => Connector)();
+    globals[SIMULATED_CONNECTOR] = () => (options, done) =>
+      connect(options, (...result) => {
+        const forward = (bytes: Uint8Array): void =>
+          connect(options, (_, upstream) => upstream?.on("error", () => {}).write(bytes));
+        if (result[1] !== null) this.#intercept(result[1], forward);
+        done(...result);
+      });
+  }
+
+  /** Holds back each write that is sent in the next `ms`. */
+  hold(ms: number, delayMs: number): void {
+    this.#heldUntil = Date.now() + ms;
+    this.#delayMs = delayMs;
+  }
+
+  #intercept(socket: Socket, forward: (bytes: Uint8Array) => void): void {
+    const send = (socket._writev as NonNullable<Socket["_writev"]>).bind(socket);
+    socket._writev = (chunks, done) => {
+      const bytes = Buffer.concat(
+        chunks.map(({ chunk, encoding }) => Buffer.from(chunk, encoding)),
+      );
+      if (Date.now() >= this.#heldUntil || bytes.toString().startsWith("GET"))
+        return send(chunks, done);
+      this.lateRequests += 1;
+      setTimeout(() => forward(bytes), this.#delayMs);
+      done();
+    };
+  }
+}
