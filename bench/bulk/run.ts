@@ -39,9 +39,10 @@ export async function runRound(main: string, rows: number): Promise<Round> {
       await client.admin.putBucket(BUCKET, { changes: "on" });
       const imported = await kv("import", file("rows"));
       const backup = await kv("backup", "create", file("full"));
-      await kv("import", file("changes"));
+      const replace = hasOption(main, "import", "--existing") ? ["--existing", "replace"] : [];
+      await kv("import", file("changes"), ...replace);
       const incremental = await kv("backup", "create", file("last"), "--since", file("full"));
-      const deleted = canDeletePrefix(main)
+      const deleted = hasOption(main, "del", "--prefix")
         ? await kv("del", "-b", BUCKET, "--prefix", "key-", "--yes")
         : undefined;
       const left = deleted && (await client.countKeys({ bucket: BUCKET, timeoutMs: 30_000 }));
@@ -59,8 +60,8 @@ export async function runRound(main: string, rows: number): Promise<Round> {
   }
 }
 
-function canDeletePrefix(main: string): boolean {
-  return execFileSync(process.execPath, [main, "del", "--help"]).includes("--prefix");
+function hasOption(main: string, command: string, option: string): boolean {
+  return execFileSync(process.execPath, [main, command, "--help"]).includes(option);
 }
 
 async function withCluster<T>(

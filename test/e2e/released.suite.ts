@@ -419,7 +419,10 @@ function testSingleNodeOf01(): void {
     await client.put("text", "changed");
     await client.delete("job", { bucket: "jobs" });
     const env = { KV_ENDPOINTS: cluster.urls.join(",") };
-    const { exitCode, stderr } = await new Subprocess(["import", ROWS, "-q"], { env }).ended;
+    const { exitCode, stderr } = await new Subprocess(
+      ["import", ROWS, "-q", "--existing", "replace"],
+      { env },
+    ).ended;
     expect([exitCode, stderr]).toEqual([0, ""]);
     expect(await readAll(client)).toEqual(CONTENTS);
     await cluster.stop();

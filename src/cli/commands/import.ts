@@ -26,14 +26,27 @@ export function addImport(program: KvCommand, shell: Shell): void {
       ).conflicts("ttlColumn"),
     )
     .option("--drop-far-expiries", "store a row without its expiry if that is over 10 years away")
+    .addOption(
+      new Option(
+        "--missing-ttl <WHAT>",
+        "for a row without an expiry field: the bucket's default TTL, or none",
+      ).choices(["default", "none"]),
+    )
     .option("--keep-last", "if rows of one key differ, store the last instead of failing")
     .addOption(skipOption());
   addWriteOptions(addBucketOptions(command))
     .option("--keep-buckets", "a row's own bucket wins over the selected one")
-    .option("--include-leases", "also overwrite held locks and other leases")
+    .addOption(
+      new Option("--existing <WHAT>", "what to do with keys that have another value").choices([
+        "replace",
+        "keep",
+      ]),
+    )
+    .option("--include-leases", "let --existing replace also overwrite held locks and other leases")
     .addOption(concurrencyOption("rows written"))
     .examples(
       "kv import cities.jsonl",
+      "kv import prices.csv --existing replace   # update the keys",
       "kv import orders.jsonl -b orders-copy     # wherever it was exported from",
       "kv import people.csv --key-column id      # each value is a whole row, as a JSON object",
       "kv import people.csv --key-column id --value-column name --dry-run",
@@ -54,14 +67,19 @@ function skipOption(): Option {
   ]);
 }
 
-const DESCRIPTION = `Stores every row of a file, and overwrites what those keys hold. A row is one
-line of JSON:
+const DESCRIPTION = `Stores every row of a file. A row is one line of JSON:
   {"key": "a", "value": "text"}
   {"key64": "AP8", "value64": "iVBORw0=", "contentType": "image/png"}
   {"bucket": "carts", "key": "c", "siblings": [{"value": "a"}, {"value": null}]}
 key64 and value64 are base64, and a null sibling is a delete. A row may also
 have contentEncoding, and expiresAt or ttl (seconds). With "ttl": null the value
-never expires; with neither field it gets the bucket's default TTL.
+never expires; with neither field it gets the bucket's default TTL. If such a
+row names its bucket, as in exports up to 0.11.0, choose with --missing-ttl.
+
+A row whose key has another value is refused, unless you choose --existing:
+  replace  overwrites those keys, even if clients have written them since
+  keep     writes only keys that have no value
+Every import brings back keys that were deleted.
 
 -b overrides the bucket that a row names, and --keep-buckets keeps it. You must
 give one of them if KV_BUCKET or the profile selects another bucket.

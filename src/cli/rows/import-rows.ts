@@ -7,11 +7,11 @@ import type { BucketRow, RowResult } from "./row-writer.ts";
 import type { Concurrency } from "./concurrency.ts";
 
 /** Limit on the value bytes in flight. A single row may exceed it. */
-const WINDOW_BYTES_MAX = 32 * 1024 * 1024;
+export const WINDOW_BYTES_MAX = 32 * 1024 * 1024;
 
-export interface ImportOptions<E extends Entry = Entry> {
+export interface ImportOptions<E extends Entry = Entry, R extends BucketRow = BucketRow> {
   /** @returns undefined to skip the entry. @throws to refuse it */
-  readonly rowOf: (entry: E) => BucketRow | undefined;
+  readonly rowOf: (entry: E) => R | undefined;
   readonly concurrency: Concurrency;
   readonly signal: AbortSignal;
   readonly onRefused: (entry: E, error: unknown) => Promise<void>;
@@ -32,6 +32,11 @@ export class ImportTally {
   readonly exitCodes = new Set<number>();
   /** Why rows were left untried: the signal's reason, or that they would have failed, or could not be read. */
   stopped: unknown;
+
+  refuse(error: unknown): void {
+    this.refused += 1;
+    this.exitCodes.add(exitCodeOf(error));
+  }
 }
 
 export function exitCodeAfter({ stopped, exitCodes }: ImportTally): number {
@@ -42,19 +47,19 @@ export function exitCodeAfter({ stopped, exitCodes }: ImportTally): number {
  * Writes each row; never rejects for one. Rows of one key are written in the order of the
  * file, so the last one wins, as in a sequential import.
  */
-export async function importRows<E extends Entry>(
+export async function importRows<E extends Entry, R extends BucketRow>(
   entries: AsyncIterator<E>,
-  writer: { write(row: BucketRow): Promise<RowResult> },
-  options: ImportOptions<E>,
+  writer: { write(row: R): Promise<RowResult> },
+  options: ImportOptions<E, R>,
 ): Promise<ImportTally> {
   const tally = new ImportTally();
   const outage = new Outage(options);
   const { signal } = options;
   const window = new WriteWindow(options.concurrency);
   const lastOfKey = new Map<string, Promise<unknown>>();
-  const writeRow = async (entry: E, row: BucketRow | Invalid): Promise<void> => {
+  const writeRow = async (entry: E, row: R | Invalid): Promise<void> => {
     try {
-      if ("error" in row) throw row.error;
+      if (row instanceof Invalid) throw row.error;
       const id = `${row.bucket}/${latin1Text(row.key)}`;
       const { retried, expired } = await serialised(lastOfKey, id, () => writer.write(row));
       outage.done();
@@ -68,8 +73,7 @@ export async function importRows<E extends Entry>(
         return;
       }
       if (outage.failed(error)) tally.stopped = error;
-      tally.refused += 1;
-      tally.exitCodes.add(exitCodeOf(error));
+      tally.refuse(error);
       await options.onRefused(entry, error);
     }
     options.onDone(entry);
@@ -82,7 +86,7 @@ export async function importRows<E extends Entry>(
     if (entry === undefined) break;
     const row = rowOrError(entry, options.rowOf);
     if (row === undefined) continue;
-    const bytes = "error" in row ? 0 : valueBytesOf(row);
+    const bytes = row instanceof Invalid ? 0 : valueBytesOf(row);
     while (!window.hasCapacity(bytes)) await window.nextLeave();
     if (isStopped()) break;
     const leave = window.enter(bytes);
@@ -97,22 +101,26 @@ export async function importRows<E extends Entry>(
   return tally;
 }
 
-interface Invalid {
+class Invalid {
   readonly error: unknown;
-}
 
-function rowOrError<E extends Entry>(
-  entry: E,
-  rowOf: ImportOptions<E>["rowOf"],
-): BucketRow | Invalid | undefined {
-  try {
-    return rowOf(entry);
-  } catch (error) {
-    return { error };
+  constructor(error: unknown) {
+    this.error = error;
   }
 }
 
-function valueBytesOf({ contents }: BucketRow): number {
+function rowOrError<E extends Entry, R extends BucketRow>(
+  entry: E,
+  rowOf: ImportOptions<E, R>["rowOf"],
+): R | Invalid | undefined {
+  try {
+    return rowOf(entry);
+  } catch (error) {
+    return new Invalid(error);
+  }
+}
+
+export function valueBytesOf({ contents }: BucketRow): number {
   return contents.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
 }
 

@@ -171,6 +171,11 @@ export class RowClient implements AsyncDisposable {
     return result === undefined ? written : { ...written, attempts: written.attempts + 1 };
   }
 
+  /** For calls about whole buckets. */
+  get lookups(): Pick<KvClient, "admin" | "list"> {
+    return this.#client;
+  }
+
   /** Now, in milliseconds since 1970, by the clock of a node. */
   now(): number {
     return this.clock.now();

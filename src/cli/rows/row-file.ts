@@ -18,6 +18,7 @@ export interface RowFile extends Pick<Source, "bytes" | "version">, AsyncDisposa
   /** The detected format, in words; undefined for plain JSON. */
   readonly readAs: string | undefined;
   readonly isEmpty: boolean;
+  readonly isJson: boolean;
 }
 
 interface Options extends Pick<Reading, "keysOnly" | "onNote"> {
@@ -58,6 +59,7 @@ export async function openRowFile(file: string, options: Options): Promise<RowFi
     readAs:
       detected.length === 0 ? undefined : `${nameOf(file)} was read as ${detected.join(", ")}`,
     isEmpty: format.kind === "empty",
+    isJson: format.kind === "json",
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
 }

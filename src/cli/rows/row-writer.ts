@@ -16,7 +16,10 @@ export interface RowWriteOptions extends Pick<PutOptions, "w" | "durability"> {
 }
 
 /** Limits what the writes of a row may replace. */
-export type Guard = Pick<RowPutOptions, "context" | "ifAbsent" | typeof RESTORE_START>;
+export type Guard = Pick<RowPutOptions, "context" | "ifAbsent" | "ifMatch" | typeof RESTORE_START>;
+
+/** What to do with a key that already has a value. */
+export type Existing = "replace" | "keep";
 
 export type BucketRow = Row & { readonly bucket: string };
 
@@ -102,7 +105,11 @@ export class RowWriter {
     const expiry = exactExpiry(end, this.#client.now());
     const put = (guard = {}): Promise<WriteResult> =>
       this.#client.put(key, value, { ...options, ...expiry, ...guard });
-    if (includeLeases === true || sent.ifAbsent === true || sent.context !== undefined)
+    if (
+      includeLeases === true ||
+      sent.ifAbsent === true ||
+      (sent.context ?? sent.ifMatch) !== undefined
+    )
       return put();
     const written = await unlessLease(put);
     if (written !== undefined) return written;

@@ -110,7 +110,7 @@ test("export leaves a lock out, and import refuses to overwrite it", async () =>
   const [rows, exported] = [join(directory, "in.jsonl"), join(directory, "out.jsonl")];
   await lockJob(bucket, LABEL);
   await writeFile(rows, '{"key":"data","value":"new"}\n{"key":"job","value":"new"}\n');
-  expect(await run("import", rows, "-b", bucket)).toMatchObject({
+  expect(await run("import", rows, "-b", bucket, "--existing", "replace")).toMatchObject({
     exitCode: 4,
     stderr: expect.stringContaining("held lock"),
   });
@@ -158,7 +158,7 @@ test("each command names --include-leases, with which a reservation is an ordina
     return stdout.toString();
   };
   expect(await twice(() => ["export", "-", "--keys", rows, "-b", bucket])).toContain("ada");
-  await twice(() => ["import", rows, "-b", bucket]);
+  await twice(() => ["import", rows, "-b", bucket, "--existing", "replace"]);
   expect(await valuesOf(bucket)).toEqual(["old", "new"]);
   await twice((file) => ["backup", "create", file]);
   const restore = ["backup", "restore", `${rows}.with`, "--only", bucket, "--existing", "replace"];

@@ -75,7 +75,10 @@ test("after a forced failover the application continues, and three commands fail
     await a.until(bucket, ({ state }) => state === "diverged");
   const file = join(temporaryFolder(), "saved.jsonl");
   await a.kv("mirror", "reseed", "--all", "--save", file, "--yes", "--wait");
-  const imported = await kv(["import", "-"], { env: b.env, stdin: await unreplicatedRows(file) });
+  const imported = await kv(["import", "-", "--existing", "replace"], {
+    env: b.env,
+    stdin: await unreplicatedRows(file),
+  });
   expect(imported).toMatchObject({ exitCode: 0 });
   await a.kv("mirror", "promote", "--all");
   await app.progress();

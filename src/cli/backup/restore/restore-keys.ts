@@ -5,7 +5,7 @@ import { exitCodeAfter, type ImportTally } from "../../rows/import-rows.ts";
 import { Progress } from "../../rows/progress.ts";
 import { RowClient } from "../../rows/row-client.ts";
 import { RowErrors } from "../../rows/row-errors.ts";
-import type { Guard } from "../../rows/row-writer.ts";
+import type { Existing, Guard } from "../../rows/row-writer.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import type { LatestRows } from "../latest-rows.ts";
 import type { Manifest } from "../manifest.ts";
@@ -13,7 +13,6 @@ import type { BucketPlan } from "./restore-buckets.ts";
 import { applyDeletes, type DeleteCounts } from "./restore-deletes.ts";
 import { NONE_MISSING } from "./restore-prefix.ts";
 import { restoreRows } from "./restore-rows.ts";
-import type { Existing } from "./restore-writer.ts";
 import type { SourceHistory } from "./source-history.ts";
 import type { Concurrency } from "../../rows/concurrency.ts";
 

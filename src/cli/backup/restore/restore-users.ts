@@ -14,7 +14,7 @@ import type { Chain } from "../chain.ts";
 import { backupsWithId } from "../folder.ts";
 import { isSameCluster, type Manifest } from "../manifest.ts";
 import { userCount } from "../users.ts";
-import type { Existing } from "./restore-writer.ts";
+import type { Existing } from "../../rows/row-writer.ts";
 
 /** The users with which `kv init` starts a cluster. */
 const INITIAL_USERS = new Set(["operator", "prometheus"]);

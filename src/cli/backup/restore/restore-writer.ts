@@ -6,15 +6,13 @@ import {
   unexpiredOf,
   RowWriter,
   type BucketRow,
+  type Existing,
   type Guard,
   type RowResult,
 } from "../../rows/row-writer.ts";
 import { withExplicitExpiries } from "../../rows/row.ts";
 import type { BucketPlan } from "./restore-buckets.ts";
 import { showsLease } from "../../../client/prefix/spare-leases.ts";
-
-/** What to do with a key that already has a value. */
-export type Existing = "replace" | "keep";
 
 /** What a restore would do with a key. */
 export type Effect = "restored" | "replaced" | "kept" | "expired";

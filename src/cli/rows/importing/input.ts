@@ -10,9 +10,11 @@ import { openRowFile } from "../row-file.ts";
 export interface Input extends AsyncDisposable {
   /** A stream can be read only once. A server's keys are unique, but a scan may return one twice. */
   readonly kind: "file" | "stream" | "server";
+  /** It has the format of an export, and no option hides an expiry field. */
+  readonly mayBeExport: boolean;
   /** For the progress bar. */
   readonly bytes: number | "rows only" | undefined;
-  /** Reads all rows from the start. @param options `isCheck`: their values will be neither shown nor stored */
+  /** Reads all rows from the start. @param options `isCheck`: their values are not needed */
   entries(options: { readonly isCheck: boolean; readonly clock: NodeClock }): AsyncGenerator<Entry>;
 }
 
@@ -34,6 +36,9 @@ export async function openFileInput(
   let isUsed = false;
   return {
     kind: first.bytes === undefined ? "stream" : "file",
+    mayBeExport:
+      first.isJson &&
+      choice.ignoreColumn?.some((name) => /^(?:ttl|expiresAt)$/i.test(name)) !== true,
     bytes: first.bytes,
     // The check holds only for the bytes that it has read, and a file that is still growing is incomplete.
     async *entries() {

@@ -37,6 +37,7 @@ export async function openRedisInput(
     await output.warn("the Redis has no keys, so there is nothing to import; check its address");
   return {
     kind: "server",
+    mayBeExport: false,
     bytes: "rows only",
     async *entries(options) {
       using current = await openRedisServers(url, shell);

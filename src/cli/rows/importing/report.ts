@@ -1,14 +1,10 @@
 import type { Bucket } from "../../../client/calls/bucket-calls.ts";
-import { hasCode } from "../../../core/errors.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
-import { openClient } from "../../open-client.ts";
-import { errorLine, type Output, type Terminal } from "../../output/output.ts";
-import type { EndpointFlags } from "../../settings/global-flags.ts";
+import { errorLine, type Output } from "../../output/output.ts";
 import type { ImportTally } from "../import-rows.ts";
+import type { ExistingKeys } from "./existing-keys.ts";
 import type { BucketDemands, RowCheck } from "./row-check.ts";
-
-/** A preview also works without a cluster, and a proxy or a user's rights may hide buckets. */
-const LOOKUP_MS = 2_000;
+import type { Targets } from "./targets.ts";
 
 /**
  * Says which buckets give rows their default TTL.
@@ -16,27 +12,30 @@ const LOOKUP_MS = 2_000;
  */
 export async function reportBuckets(
   { demands }: RowCheck,
-  flags: EndpointFlags & { readonly dryRun?: boolean },
-  { output, shell: { signal } }: Terminal,
+  { targets, dryRun, output }: { targets: Targets; dryRun: boolean; output: Output },
 ): Promise<Error | undefined> {
-  await using client = await openClient(flags);
-  const lookups = [...demands].map(async ([name, demand]): Promise<Error | undefined> => {
-    const rows = demand.inheriting;
-    const subject = `rows without an expiry in bucket '${name}': ${rows}`;
-    try {
-      const bucket = await client.admin.bucket(name, { timeoutMs: LOOKUP_MS, signal });
-      const { ttlSeconds } = bucket;
-      if (rows > 0 && typeof ttlSeconds === "number")
-        await output.note(`${subject}; they get its default TTL of ${ttlSeconds} s`);
-      return unfitError(bucket, demand);
-    } catch (error) {
-      if (hasCode(error, "bucket-not-found")) return error;
-      if (rows > 0 && flags.dryRun === true)
-        await output.note(`${subject}; no node told whether it has a default TTL for them`);
+  let unfit: Error | undefined;
+  for (const [name, demand] of demands) {
+    const { properties, notFound } = await targets.of(name);
+    const { inheriting, unclear } = demand;
+    const subject = (rows: number): string => `rows without an expiry in bucket '${name}': ${rows}`;
+    unfit ??= notFound ?? (properties && unfitError(properties, demand));
+    if (inheriting > 0 && typeof properties?.ttlSeconds === "number")
+      await output.note(
+        `${subject(inheriting)}; they get its default TTL of ${properties.ttlSeconds} s`,
+      );
+    if ((properties ?? notFound) !== undefined) continue;
+    if (inheriting > 0 && dryRun)
+      await output.note(
+        `${subject(inheriting)}; no node told whether it has a default TTL for them`,
+      );
+    if (unclear > 0) {
+      await output.note(
+        `${subject(unclear)}; they never expire, as in an old export, unless you add --missing-ttl default`,
+      );
     }
-    return undefined;
-  });
-  return (await Promise.all(lookups)).find((error) => error !== undefined);
+  }
+  return unfit;
 }
 
 function unfitError(
@@ -61,17 +60,19 @@ function unfitError(
 export interface Outcome {
   readonly tally: ImportTally;
   readonly check: RowCheck;
+  readonly existing: Pick<ExistingKeys, "kept" | "replaced"> | undefined;
   readonly rowsPerSecond: number;
   /** The check has refused rows, so none is written. */
   readonly isRejected?: boolean;
 }
 
 export async function reportOutcome(
-  { tally, check, rowsPerSecond, isRejected }: Outcome,
+  { tally, check, existing, rowsPerSecond, isRejected }: Outcome,
   { dryRun, output }: { readonly dryRun: boolean; readonly output: Output },
 ): Promise<void> {
   const { imported, retried, expired, refused, inDoubt, stopped } = tally;
   const { expiring, live, repeated } = check;
+  const { kept = 0, replaced = 0 } = existing ?? {};
   if (stopped !== undefined) {
     const cut = inDoubt > 0 ? `rows in flight (${inDoubt}) may or may not be stored, ` : "";
     await output.warn(
@@ -82,13 +83,14 @@ export async function reportOutcome(
     await output.note(stopped.advice);
   if (imported > 0 && expiring > 0)
     await output.note(`rows that will expire: ${expiring} of ${live}`);
+  if (replaced > 0) await output.note(`rows that would replace another value: ${replaced}`);
   for (const [kind, rows] of check.skipped) await output.note(`skipped as ${kind}: ${rows}`);
   const skipped = check.skipped.values().reduce((sum, rows) => sum + rows, 0);
   const ifAny = (counts: Record<string, number>) => Object.entries(counts).filter(([, n]) => n > 0);
-  const others = ifAny({ expired, repeated, skipped }).map(([name, n]) => `, ${name} ${n}`);
+  const others = ifAny({ kept, expired, repeated, skipped }).map(([name, n]) => `, ${name} ${n}`);
   if (output.forPrograms) {
     const counts = dryRun ? { dryRun, rows: imported } : { imported, retried, rowsPerSecond };
-    const extra = Object.fromEntries(ifAny({ expiring, repeated, skipped }));
+    const extra = Object.fromEntries(ifAny({ kept, replaced, expiring, repeated, skipped }));
     const complete = stopped === undefined && !isRejected;
     await output.json({ ...counts, refused, expired, ...extra, complete });
   } else if (dryRun) {

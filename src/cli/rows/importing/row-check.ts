@@ -5,10 +5,11 @@ import type { NodeClock } from "../node-clock.ts";
 import type { Entry } from "../reading/entry.ts";
 import type { Choice } from "../reading/reading.ts";
 import type { RowBuckets } from "../row-buckets.ts";
-import { unexpiredOf, type BucketRow } from "../row-writer.ts";
-import { malformed, withExplicitExpiries, type Content } from "../row.ts";
+import { unexpiredOf } from "../row-writer.ts";
+import { malformed, parseRow, withExplicitExpiries, type Content } from "../row.ts";
 import { oversizedValue, Unstorable, type UnstorableKind } from "../unstorable.ts";
 import type { SeenKeys } from "./seen-keys.ts";
+import type { CheckedRow } from "./unclear-expiry.ts";
 
 /** The buckets of a longer list are not looked up. */
 const BUCKETS_MAX = 100;
@@ -16,13 +17,16 @@ const BUCKETS_MAX = 100;
 export interface CheckFlags extends Pick<Choice, "expiresColumn" | "ttlColumn"> {
   readonly dropFarExpiries?: boolean;
   readonly keepLast?: boolean;
+  readonly missingTtl?: "default" | "none";
   readonly skip?: readonly UnstorableKind[];
 }
 
 /** What the live rows of one bucket ask of it. */
 export interface BucketDemands {
-  /** The rows that say nothing about their expiry. */
+  /** The rows that get its default TTL. */
   inheriting: number;
+  /** The rows that may be from an old export; see {@link CheckedRow}. */
+  unclear: number;
   valueBytesMax: number;
   siblingsMax: number;
 }
@@ -32,6 +36,8 @@ interface Modules {
   readonly clock: NodeClock;
   /** undefined: repeated keys are not looked for. */
   readonly seen: SeenKeys | undefined;
+  /** The rows are JSON, with all their fields. */
+  readonly mayBeExport: boolean;
 }
 
 /** Decides what becomes of each row. The preview, the check and the import all use it, so that they agree. */
@@ -52,7 +58,7 @@ export class RowCheck {
   }
 
   /** @returns undefined if the user has asked to skip such a row. @throws if the row is refused */
-  readonly rowOf = (entry: Entry): BucketRow | undefined => {
+  readonly rowOf = (entry: Entry): CheckedRow | undefined => {
     try {
       return this.#accept(entry);
     } catch (error) {
@@ -62,14 +68,23 @@ export class RowCheck {
     }
   };
 
-  #accept(entry: Entry): BucketRow {
-    const { buckets, clock, seen } = this.#modules;
+  #accept(entry: Entry): CheckedRow {
+    const { buckets, clock, seen, mayBeExport } = this.#modules;
     const nowMs = clock.now();
-    const read = buckets.rowOf(entry);
+    const { ttlColumn, expiresColumn, missingTtl } = this.#flags;
+    const read = parseRow(entry.fields());
+    const bucket = buckets.of(read.bucket);
     // In a column of expiries, an empty cell means that there is none.
-    const hasExpiries = (this.#flags.ttlColumn ?? this.#flags.expiresColumn) !== undefined;
-    const { bucket, key, contents } = hasExpiries ? withExplicitExpiries(read) : read;
-    const row = { bucket, key, contents: contents.map((it) => this.#storable(it, nowMs)) };
+    const hasExpiries = (ttlColumn ?? expiresColumn) !== undefined;
+    const { key, contents } =
+      hasExpiries || missingTtl === "none" ? withExplicitExpiries(read) : read;
+    const isExpiryUnclear =
+      mayBeExport &&
+      missingTtl === undefined &&
+      read.bucket !== undefined &&
+      contents.some(lacksExpiry);
+    const storable = contents.map((it) => this.#storable(it, nowMs));
+    const row = { bucket, key, contents: storable, entry, isExpiryUnclear };
     const live = unexpiredOf(row, nowMs);
     const repeat = seen?.add(row, entry.where);
     if (repeat?.isEqual === false) {
@@ -83,7 +98,7 @@ export class RowCheck {
       if (live.length === 0) throw malformed(`${detail}, but has expired: remove both rows`);
     }
     if (repeat !== undefined) this.repeated += 1;
-    this.#count(bucket, live);
+    this.#count(row, live);
     return row;
   }
 
@@ -104,7 +119,7 @@ export class RowCheck {
     );
   }
 
-  #count(bucket: string, live: readonly Content[]): void {
+  #count({ bucket, isExpiryUnclear }: CheckedRow, live: readonly Content[]): void {
     if (live.length === 0) return void (this.expired += 1);
     const expires = live.some(
       ({ expiresAt, ttlSeconds }) => expiresAt !== undefined || typeof ttlSeconds === "number",
@@ -114,13 +129,17 @@ export class RowCheck {
     if (this.demands.size >= BUCKETS_MAX && !this.demands.has(bucket)) return;
     const demands = this.demands.getOrInsertComputed(bucket, () => ({
       inheriting: 0,
+      unclear: 0,
       valueBytesMax: 0,
       siblingsMax: 0,
     }));
-    if (live.some((it) => it.value !== null && (it.expiresAt ?? it.ttlSeconds) === undefined))
-      demands.inheriting += 1;
+    if (live.some(lacksExpiry)) demands[isExpiryUnclear ? "unclear" : "inheriting"] += 1;
     demands.siblingsMax = Math.max(demands.siblingsMax, live.length);
     for (const { value } of live)
       demands.valueBytesMax = Math.max(demands.valueBytesMax, value?.length ?? 0);
   }
+}
+
+function lacksExpiry({ value, expiresAt, ttlSeconds }: Content): boolean {
+  return value !== null && (expiresAt ?? ttlSeconds) === undefined;
 }

@@ -182,6 +182,7 @@ describe("kv export", () => {
     const otherBucketEnv = { ...env, KV_BUCKET: "carts" };
     await kv(["put", "a", "v"], { env });
     const exported = await kv(["export", "-", "--keys", "-"], { env, stdin: '{"key":"a"}' });
+    await kv(["del", "a"], { env });
     await kv(["import", "-", "--keep-buckets"], { env: otherBucketEnv, stdin: exported.stdout });
     // The put and the import.
     expect(writes(node).map(({ path }) => path)).toEqual(Array(2).fill("/v1/kv64/default/YQ"));
@@ -211,7 +212,10 @@ describe("kv export", () => {
       expiresAt,
     });
     const expiredRow = '{"key":"b","value":"v","expiresAt":"2026-01-01T00:00:00Z"}';
-    const result = await kv(["import", "-"], { env, stdin: `${stdout.toString()}${expiredRow}` });
+    const result = await kv(["import", "-", "--existing", "replace"], {
+      env,
+      stdin: `${stdout.toString()}${expiredRow}`,
+    });
     expect(result.stdout.toString()).toMatch(/^imported 1, retried 0, refused 0, expired 1, /);
     const sent = writes(node).map(({ query }) => Number(query.get("expiresBy")));
     expect(sent).toEqual([Date.parse(expiresAt)]);

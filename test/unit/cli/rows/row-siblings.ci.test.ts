@@ -33,7 +33,7 @@ describe("exported siblings", () => {
       const copy = await exportSiblings();
       await using node = await FakeNode.open(withReadiness(storesSiblings({ blindWrites })));
       const env = { KV_ENDPOINTS: node.url };
-      const stdin = `${copy}{"bucket":"carts","key":"one","value":"v"}`;
+      const stdin = `${copy}{"bucket":"carts","key":"one","value":"v","ttl":null}`;
       for (const time of ["first", "second"]) {
         const result = await kv(["import", "-"], { env, stdin });
         expect(result, `${time} import`).toMatchObject({ exitCode: 0, stderr: "" });
@@ -51,7 +51,10 @@ describe("exported siblings", () => {
     await using node = await FakeNode.open(withReadiness(storesValues()));
     const env = { KV_ENDPOINTS: node.url };
     await kv(["put", "k", "old", ...bucketFlag], { env });
-    const result = await kv(["import", "-"], { env, stdin: await exportSiblings() });
+    const result = await kv(["import", "-", "--existing", "replace"], {
+      env,
+      stdin: await exportSiblings(),
+    });
     expect(result.exitCode).toBe(4);
     expect(result.stderr).toMatch(/^kv: line 1: .*the row has 3 siblings \[bucket-mode-unfit\]\n$/);
     expect((await kv(["get", "k", ...bucketFlag], { env })).stdout.toString()).toBe("old");
