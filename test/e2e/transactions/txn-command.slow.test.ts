@@ -57,16 +57,16 @@ test("takes the HTTP body from a file or stdin", async () => {
   expect(JSON.parse(json)).toMatchObject([{ value: "v", contentType: "text/x" }]);
 });
 
-test("put KEY @FILE stores the file's bytes, and writes nothing if a file is missing or too large", async () => {
+test("put-file stores the file's bytes, and writes nothing if a file is missing or too large", async () => {
   const file = join(temporaryFolder(), "value.bin");
   const bytes = Buffer.from([0x00, 0xff, 0x0a]);
   writeFileSync(file, bytes);
-  expect(await txn(`put image @${file} put caption text`)).toContain(0);
+  expect(await txn(`put-file image ${file} put caption text`)).toContain(0);
   await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
   const image = await client.get("image", { bucket: "shop" });
   expect(image.kind === "value" && Buffer.from(image.value)).toEqual(bytes);
 
-  const replace = (source: string) => txn(`put caption changed put image @${source}`);
+  const replace = (source: string) => txn(`put caption changed put-file image ${source}`);
   expect(await replace(`${file}.missing`)).toEqual([
     2,
     expect.stringContaining("value.bin.missing"),

@@ -1,36 +1,31 @@
 import { createReadStream } from "node:fs";
-import { stat } from "node:fs/promises";
 import { addAbortSignal } from "node:stream";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { fileError } from "../../files/file-error.ts";
 import type { Shell } from "../../shell.ts";
 
-const READABLE_BY_OTHERS = 0o044;
-
 /**
- * A script that stores foreign text without `--` can be given the name of a token file, and would publish it.
+ * A value never names a file: a script that stores foreign text could be given the name of a secret. But up to 0.12.0
+ * `@FILE` did, and a script that relies on that must not store the name instead.
  *
- * @param instead the command that stores the file on purpose
- * @throws CliError if the value `@FILE` names a file that only its owner can read
+ * @param instead how to store a file
+ * @throws CliError for a value that begins with `@`
  */
-export async function checkNotPrivate(word: string, instead: string): Promise<void> {
-  // Reading it reports why it cannot be found.
-  const found = await stat(word.slice(1)).catch(() => undefined);
-  if (found?.isFile() !== true || (found.mode & READABLE_BY_OTHERS) !== 0) return;
+export function checkNotFileName(value: string, instead: string): void {
+  if (!value.startsWith("@")) return;
   throw new CliError(
     EXIT.usage,
-    `the value '${word}' names a file that only its owner can read, so it may be a secret; nothing was stored`,
-    `To store that file, use: ${instead}. To store a text that begins with @, put -- before the arguments.`,
+    "a value that begins with @ needs -- before it; nothing was stored",
+    `To store that text, put -- after the options. To store a file, use: ${instead}`,
   );
 }
 
-/** Reads `@FILE`, or stdin for `-`. */
+/** @param file undefined: stdin */
 export async function readInput(
-  source: string,
+  file: string | undefined,
   { bytesMax, tooLarge }: { readonly bytesMax: number; readonly tooLarge: Error },
   { stdin, signal }: Shell,
 ): Promise<Uint8Array> {
-  const file = source === "-" ? undefined : source.slice(1);
   const chunks: Uint8Array[] = [];
   let length = 0;
   try {

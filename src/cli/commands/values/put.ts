@@ -17,7 +17,7 @@ import type { KvCommand } from "../../kv-command.ts";
 import { LeadingSlashWarning } from "../../rows/leading-slash-warning.ts";
 import type { Shell } from "../../shell.ts";
 import { reportWritten, withWriteId } from "../../output/written.ts";
-import { checkNotPrivate, readInput } from "./input.ts";
+import { checkNotFileName, readInput } from "./input.ts";
 import { withoutUndefined } from "../../../client/arguments.ts";
 
 interface PutFlags extends WriteFlags {
@@ -33,13 +33,13 @@ export function addPut(program: KvCommand, shell: Shell): void {
     .command("put")
     .summary("store a value under a key")
     .description(
-      "Stores a value under a key. Without VALUE it reads stdin. @FILE refuses a file that only its owner can read: redirect that to stdin. " +
+      "Stores a value under a key. Without VALUE it reads stdin. A VALUE that begins with - or @ needs -- before it. " +
         "After exit code 6 or 130 the write may have " +
         "been applied: repeat it with --write-id.",
     );
   addSingleWriteOptions(
     addKeyArgument(command).addArgument(
-      new Argument("[VALUE]", "the value, @FILE, or - for stdin; after --, always the value"),
+      new Argument("[VALUE]", "the value, or - for stdin; after --, always the value"),
     ),
   )
     .addOption(
@@ -64,7 +64,7 @@ export function addPut(program: KvCommand, shell: Shell): void {
     )
     .examples(
       "kv put greeting hello",
-      "kv put logo @logo.png --content-type image/png",
+      "kv put logo --content-type image/png < logo.png",
       "date | kv put now -",
       "kv put session-7 token --ttl 3600",
       'kv put -- "$key" "$value"        # after --, a value may begin with - or @',
@@ -118,17 +118,18 @@ async function valueOf(
     throw new CliError(
       EXIT.usage,
       "no value is given",
-      "Give VALUE or @FILE, or pipe the value into stdin.",
+      "Give VALUE, or pipe the value into stdin.",
     );
   }
-  if (arg !== undefined && (isLiteral || (arg !== "-" && !arg.startsWith("@"))))
-    return wordBytes(arg, "Give @FILE, or pipe the value into stdin.");
-  if (arg?.startsWith("@") === true) await checkNotPrivate(arg, "kv put KEY < FILE");
+  if (arg !== undefined && (isLiteral || arg !== "-")) {
+    if (!isLiteral) checkNotFileName(arg, "kv put KEY - < FILE");
+    return wordBytes(arg, "Pipe the value into stdin.");
+  }
   const tooLarge = new KvError(
     "value-too-large",
     `the value has more than ${VALUE_BYTES_MAX} bytes, the limit for any bucket`,
   );
-  const value = await readInput(arg ?? "-", { bytesMax: VALUE_BYTES_MAX, tooLarge }, shell);
+  const value = await readInput(undefined, { bytesMax: VALUE_BYTES_MAX, tooLarge }, shell);
   if (arg !== undefined || value.length > 0) return value;
   // Under cron, `kv put KEY $UNSET` would otherwise replace the key's value with nothing.
   throw new CliError(

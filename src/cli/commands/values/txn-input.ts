@@ -8,14 +8,14 @@ import type { KeyAddress, TransactionOperation } from "../../../ports/operations
 import { CliError, EXIT } from "../../exit-code.ts";
 import { etagText, wordBytes } from "../../key-options.ts";
 import type { Shell } from "../../shell.ts";
-import { checkNotPrivate, readInput } from "./input.ts";
+import { checkNotFileName, readInput } from "./input.ts";
 import { base64 } from "../../../core/encoding/bytes.ts";
 import { TRANSACTION_BYTES_MAX } from "../../../core/version/strong/intent.ts";
 
 /** The words of the short form, each with its arguments. */
 export const WORDS: ReadonlyMap<string, readonly string[]> = new Map(
-  ["check KEY ETAG", "absent KEY", "put KEY VALUE", "del KEY", "incr KEY N", "get KEY"]
-    .concat("ttl SECONDS", "min N", "max N", "bucket NAME")
+  ["check KEY ETAG", "absent KEY", "put KEY VALUE", "put-file KEY FILE", "del KEY"]
+    .concat("incr KEY N", "get KEY", "ttl SECONDS", "min N", "max N", "bucket NAME")
     .map((form) => form.split(" "))
     .map(([word = "", ...names]) => [word, names]),
 );
@@ -27,7 +27,7 @@ type Request =
 
 interface Words {
   readonly args: readonly string[];
-  /** How many of the last ones follow `--`, and so name no file. */
+  /** How many of the last ones follow `--`, and so may be a value that begins with `@`. */
   readonly literals: number;
 }
 
@@ -57,7 +57,8 @@ export async function requestOf(words: Words, bucket: string, shell: Shell): Pro
 
 async function jsonIn(source: string, shell: Shell): Promise<unknown> {
   const tooLarge = new KvError("batch-too-large", `the input has over ${BATCH_BYTES_MAX} bytes`);
-  const bytes = await readInput(source, { bytesMax: BATCH_BYTES_MAX, tooLarge }, shell);
+  const file = source === "-" ? undefined : source.slice(1);
+  const bytes = await readInput(file, { bytesMax: BATCH_BYTES_MAX, tooLarge }, shell);
   try {
     return JSON.parse(fileText(bytes));
   } catch (error) {
@@ -82,12 +83,11 @@ async function bodyOf(
     else if (word === "get") keys.push(address);
     else if (word === "check") operations.push({ op: word, ...address, ifMatch: etagText(second) });
     else if (word === "absent") operations.push({ op: "check", ...address, ifNoneMatch: "*" });
-    else if (word === "put")
-      operations.push({
-        op: word,
-        ...address,
-        ...(left.length < literals ? { value: second } : await valueOf(second, shell)),
-      });
+    else if (word === "put") {
+      if (left.length >= literals) checkNotFileName(second, "kv txn put-file KEY FILE");
+      operations.push({ op: word, ...address, value: second });
+    } else if (word === "put-file")
+      operations.push({ op: "put", ...address, value64: base64(await bytesIn(second, shell)) });
     else if (word === "del") operations.push({ op: "delete", ...address });
     else if (word === "incr") operations.push({ op: "increment", ...address, by: second });
     else {
@@ -108,13 +108,10 @@ async function bodyOf(
   );
 }
 
-/** As in `kv put`, `@FILE` stands for the file's content. */
-async function valueOf(word: string, shell: Shell): Promise<Record<string, string>> {
-  if (!word.startsWith("@")) return { value: word };
-  await checkNotPrivate(word, "cat FILE | kv txn put KEY @/dev/stdin");
+function bytesIn(file: string, shell: Shell): Promise<Uint8Array> {
   const bytesMax = TRANSACTION_BYTES_MAX;
-  const tooLarge = new KvError("batch-too-large", `${excerpt(word)} has over ${bytesMax} bytes`);
-  return { value64: base64(await readInput(word, { bytesMax, tooLarge }, shell)) };
+  const tooLarge = new KvError("batch-too-large", `${excerpt(file)} has over ${bytesMax} bytes`);
+  return readInput(file, { bytesMax, tooLarge }, shell);
 }
 
 /** Removes the word's arguments from `left`. */

@@ -35,8 +35,8 @@ export function addTxn(program: KvCommand, shell: Shell): void {
     .description(
       "Runs a transaction on strong buckets: all of its writes take effect, or none. Exit code 4: rejected. " +
         "After 6 or 130 it may have committed: repeat it with --write-id.\n\n" +
-        "The operations are 'check KEY ETAG', 'absent KEY', 'put KEY VALUE', 'del KEY' and 'incr KEY N'; a VALUE " +
-        "may be @FILE, except after --. 'ttl SECONDS' (for a put also 'ttl none'), 'min N' and 'max N' apply to the operation before them, and 'bucket NAME' to " +
+        "The operations are 'check KEY ETAG', 'absent KEY', 'put KEY VALUE', 'put-file KEY FILE', 'del KEY' and 'incr KEY N'; a VALUE " +
+        "that begins with - or @ needs -- before it. 'ttl SECONDS' (for a put also 'ttl none'), 'min N' and 'max N' apply to the operation before them, and 'bucket NAME' to " +
         "all after it. With only 'get KEY', it reads the keys atomically.\n\n" +
         "@FILE or stdin takes the JSON body of the HTTP request instead.",
     );

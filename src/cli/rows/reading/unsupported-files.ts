@@ -39,7 +39,7 @@ const SIGNATURES: readonly (readonly [RegExp, Kind])[] = [
 ];
 const BINARY: Kind = [
   "a binary file, or UTF-16 without a byte order mark",
-  "--encoding utf-16le or utf-16be reads UTF-16. To store the file as one value: kv put KEY @FILE",
+  "--encoding utf-16le or utf-16be reads UTF-16. To store the file as one value: kv put KEY < FILE",
 ];
 /** Enough to include the magic number of a tar archive, which has the largest offset. */
 const MAGIC_BYTES = 262;

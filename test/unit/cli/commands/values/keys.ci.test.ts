@@ -22,12 +22,12 @@ import { storesSiblings } from "../../../../support/fakes/fake-siblings.ts";
 import { kv } from "../../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../../support/temporary-folder.ts";
 
-test.for(["put", "txn put"])("kv %s does not take a value for a private file", async (words) => {
+test.for(["put", "txn put"])("kv %s does not take a value for a file", async (words) => {
   await using node = await FakeNode.open(storesValues());
-  const file = join(temporaryFolder(), "operator.token");
-  await writeFile(file, "secret", { mode: 0o600 });
+  const file = join(temporaryFolder(), ".env");
+  await writeFile(file, "secret", { mode: 0o644 });
   const { exitCode, stderr } = await kv([...words.split(" "), "k", `@${file}`, "-e", node.url]);
-  expect([exitCode, stderr]).toEqual([2, expect.stringContaining("only its owner can read")]);
+  expect([exitCode, stderr]).toEqual([2, expect.stringContaining("needs -- before it")]);
   expect(node.requests).toEqual([]);
 });
 
@@ -243,14 +243,12 @@ describe("kv put and kv del", () => {
     expect([await put(""), await put("-")]).toEqual([0, 0]);
   });
 
-  test("put takes the value from an argument, a file, stdin, or the word after --", async () => {
+  test("put takes the value from an argument, stdin, or the word after --", async () => {
     await using node = await FakeNode.open(storesValues());
     const env = { KV_ENDPOINTS: node.url };
-    const folder = temporaryFolder();
-    await writeFile(join(folder, "f"), "of the file");
     await kv(["put", "k", "argument"], { env });
     await kv(["put", "k", ""], { env });
-    await kv(["put", "k", `@${join(folder, "f")}`], { env });
+    await kv(["put", "k", "ada@example.com"], { env });
     await kv(["put", "k", "-"], { env, stdin: "of stdin" });
     await kv(["put", "k"], { env, stdin: "@not a file" });
     await kv(["put", "k", "--", "-dash"], { env });
@@ -259,7 +257,7 @@ describe("kv put and kv del", () => {
     expect(node.requests.map(({ body }) => body.toString())).toEqual([
       "argument",
       "",
-      "of the file",
+      "ada@example.com",
       "of stdin",
       "@not a file",
       "-dash",
@@ -400,11 +398,14 @@ describe("usage errors, connection errors and signals", () => {
     [["get", ""], "[key-invalid]"],
     [["put", "\ufffd", "v"], "--key-encoding base64url"],
     [["ls", "a\ufffd"], "--key-encoding base64url"],
-    [["put", "k", "a\ufffdb"], "Give @FILE, or pipe the value into stdin"],
+    [["put", "k", "a\ufffdb"], "Pipe the value into stdin"],
     [["import", "-", "--concurrency", "10001"], "It must be at most 10000"],
     [["export", "-", "--keys", "-", "--concurrency", "10001"], "It must be at most 10000"],
-    [["put", "k", "@/no/such/file"], "cannot read '/no/such/file': there is no such file"],
-    [["put", "k", "@/tmp"], "cannot read '/tmp': it is a directory"],
+    [
+      ["txn", "put-file", "k", "/no/such/file"],
+      "cannot read '/no/such/file': there is no such file",
+    ],
+    [["txn", "put-file", "k", "/tmp"], "cannot read '/tmp': it is a directory"],
   ] as const)("kv %j is a usage error", async ([argv, message]) => {
     const result = await kv(argv);
     expect(result.exitCode).toBe(2);

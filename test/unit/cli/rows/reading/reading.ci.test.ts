@@ -318,7 +318,7 @@ describe("an unsupported file format is identified, with advice on converting it
     ["\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "an old Excel workbook", "CSV"],
     ["PK\x03\x04\x14\0\0\0rows.jsonl", "a zip archive", "unzip FILE"],
     ["\xfd7zXZ\0", "compressed with xz", "xz -dk"],
-    ["\x7fELF\x02\x01\x01\0\0\0\0", "a binary file", "kv put KEY @FILE"],
+    ["\x7fELF\x02\x01\x01\0\0\0\0", "a binary file", "kv put KEY < FILE"],
     ["SQLite format 3\0", "an SQLite database", "sqlite3 -csv"],
     [`rows.jsonl${"\0".repeat(247)}ustar\0`, "a tar archive", "tar -xf"],
   ] as const)("recognises %j as %s", async ([content, name, advice]) => {
