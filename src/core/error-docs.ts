@@ -193,7 +193,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "context-required": {
     title: "Writes to this bucket need a causal context",
-    doc: "A delete in a `siblings` bucket needs a causal context, unless `blindWrites` is `overwrite`. With `refuse`, a put needs one too. Read the key and send the response's `KV-Context` with the write. A 404 response also has one.",
+    doc: "A delete in a `siblings` bucket needs a causal context, unless `blindWrites` is `overwrite`. With `refuse`, a put needs one too. Read the key and send the response's `KV-Context` with the write. A 404 response also has one. For `kv put`, pass the `context` of `kv get -o json` to `--causal-context`.",
   },
   "context-too-large": {
     title: "The key was written by too many actors",

@@ -41,7 +41,9 @@ export function storesSiblings({
     const fullContext = ["seen", ...items.map(({ version }) => version)].join(" ");
     if (method === "GET") return responseOf(items, fullContext);
     const sent = headers["kv-context"];
-    if (sent === undefined && blindWrites === "refuse") return problem("context-required");
+    const needsContext =
+      blindWrites === "refuse" || (blindWrites === "sibling" && method === "DELETE");
+    if (sent === undefined && needsContext) return problem("context-required");
     const seen = String(sent ?? (blindWrites === "overwrite" ? fullContext : "")).split(" ");
     const concurrent = items.filter(({ version }) => !seen.includes(version));
     if (concurrent.length >= siblingsMax) return problem("too-many-siblings");

@@ -1,4 +1,5 @@
 import { Option, type Command } from "commander";
+import { hasCode } from "../../../core/errors.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { openClient } from "../../open-client.ts";
 import { keyName } from "../../output/json-bytes.ts";
@@ -15,7 +16,8 @@ import { reportWritten, withWriteId } from "../../output/written.ts";
 import { deleteMany, type DelFlags } from "./del-many.ts";
 import { withoutUndefined } from "../../../client/arguments.ts";
 
-const DESCRIPTION = `Deletes a key, and succeeds even if it has no value.
+const DESCRIPTION = `Deletes a key, and succeeds even if it has no value. In a siblings bucket it
+reads the key and deletes those values, unless you give --causal-context.
 
 --prefix, --start, --end and --all delete many keys, but keep held locks. Only
 kv backup restore --prefix can undo this, so preview it with --dry-run. It is
@@ -64,9 +66,19 @@ export function addDel(program: KvCommand, shell: Shell): void {
     await using client = await openClient(flags);
     const limits = { timeoutMs: timeout, signal: shell.signal };
     const options = withoutUndefined({ bucket, w, durability, context, ifMatch, ...limits });
-    const written = await withWriteId(flags, (idempotency) =>
-      client.delete(key, { ...options, ...idempotency }),
-    );
+    const written = await withWriteId(flags, async (idempotency) => {
+      try {
+        return await client.delete(key, { ...options, ...idempotency });
+      } catch (error) {
+        if (!hasCode(error, "context-required")) throw error;
+        // Only a siblings bucket asks for this, so the other modes need no read.
+        const seen = withoutUndefined({
+          context: (await client.get(key, { bucket, ...limits })).context,
+        });
+        const isRetry = idempotency.isRetry || error.outcome === "unknown";
+        return await client.delete(key, { ...options, ...idempotency, ...seen, isRetry });
+      }
+    });
     const { removed } = written;
     const note = removed === false ? `${keyName(key)} had no value` : `deleted ${keyName(key)}`;
     await reportWritten(output, { bucket, key, written, note, fields: { removed } });

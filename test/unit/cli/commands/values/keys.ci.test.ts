@@ -31,6 +31,16 @@ test.for(["put", "txn put"])("kv %s does not take a value for a file", async (wo
   expect(node.requests).toEqual([]);
 });
 
+test("kv del deletes the siblings that it reads, or only those of --causal-context", async () => {
+  await using node = await FakeNode.open(storesSiblings({ blindWrites: "sibling" }));
+  const env = { KV_ENDPOINTS: node.url };
+  for (const value of ["a", "b", "c"]) await kv(["put", "k", value], { env });
+  await kv(["del", "k", "--causal-context", "v1"], { env });
+  expect((await kv(["get", "k"], { env })).exitCode).toBe(4);
+  expect((await kv(["del", "k"], { env })).exitCode).toBe(0);
+  expect((await kv(["get", "k"], { env })).exitCode).toBe(3);
+});
+
 describe("kv watch", () => {
   const unchanged = () => ({ status: 304 });
   // The final error ends the watch, which would otherwise run for ever.
