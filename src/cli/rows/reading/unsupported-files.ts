@@ -19,14 +19,17 @@ const KINDS: Readonly<Record<string, Kind>> = {
   zip: ["a zip archive", "Extract it: unzip FILE"],
   tar: ["a tar archive", "Extract it: tar -xf FILE"],
   xz: ["compressed with xz", "Extract it: xz -dk FILE"],
-  bz2: ["compressed with bzip2", "Extract it: bzip2 -dk FILE"],
-  sqlite: [
-    "an SQLite database",
-    "Select the keys and values, which must be text and not BLOBs: sqlite3 -csv -header FILE 'SELECT id AS key, name AS value FROM users' > rows.csv",
-  ],
 };
-/** What `file-type` does not know. */
+/** What `file-type` does not know, or knows by so few letters that the header of a table can begin with them. */
 const SIGNATURES: readonly (readonly [RegExp, Kind])[] = [
+  [/^BZh[1-9](?:1AY&SY|.rE8P\x90)/s, ["compressed with bzip2", "Extract it: bzip2 -dk FILE"]],
+  [
+    /^SQLite format 3\0/,
+    [
+      "an SQLite database",
+      "Select the keys and values, which must be text and not BLOBs: sqlite3 -csv -header FILE 'SELECT id AS key, name AS value FROM users' > rows.csv",
+    ],
+  ],
   [/^(?:REDIS\d{4}|VALKEY\d{3})\xFA/, ["a snapshot or log of Redis or Valkey", REDIS_ADVICE]],
   [/^(?:#TS:\d+\r\n)?\*\d+\r\n\$\d+\r\n/, ["a log of Redis commands (AOF)", REDIS_ADVICE]],
   [
@@ -57,9 +60,11 @@ export async function rejectUnsupportedFile(
   const head = bytes.toString("latin1");
   const { fileTypeFromBuffer } = await import("file-type");
   const isBinary = head.includes("\0\0\0") || (!hasEncoding && head.slice(0, 4).includes("\0"));
+  // Text can have the letters of a tar archive at their offset.
+  const isText = /^[\t\n\r -~\x80-\xFF]*$/.test(head);
   const kind =
     SIGNATURES.find(([signature]) => signature.test(head))?.[1] ??
-    KINDS[(await fileTypeFromBuffer(bytes))?.ext ?? ""] ??
+    (isText ? undefined : KINDS[(await fileTypeFromBuffer(bytes))?.ext ?? ""]) ??
     (isBinary ? BINARY : undefined);
   if (kind === undefined) return;
   const [name, advice] = kind;

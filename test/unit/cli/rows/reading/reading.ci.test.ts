@@ -319,6 +319,7 @@ describe("an unsupported file format is identified, with advice on converting it
     ["PK\x03\x04\x14\0\0\0rows.jsonl", "a zip archive", "unzip FILE"],
     ["\xfd7zXZ\0", "compressed with xz", "xz -dk"],
     ["\x7fELF\x02\x01\x01\0\0\0\0", "a binary file", "kv put KEY < FILE"],
+    ["BZh91AY&SY\xc1", "compressed with bzip2", "bzip2 -dk"],
     ["SQLite format 3\0", "an SQLite database", "sqlite3 -csv"],
     [`rows.jsonl${"\0".repeat(247)}ustar\0`, "a tar archive", "tar -xf"],
   ] as const)("recognises %j as %s", async ([content, name, advice]) => {
@@ -327,7 +328,7 @@ describe("an unsupported file format is identified, with advice on converting it
     expect(refused.advice).toContain(advice);
   });
 
-  test.each(["BMI", "GIF", "MZ", "REDIS0"])(
+  test.each(["BMI", "GIF", "MZ", "REDIS0", "SQLinstance", "BZh1", `${"a".repeat(257)}ustar b`])(
     "does not take a table whose first column is %s for one",
     async (name) => {
       expect((await read(`${name},n\na,1\n`, { keyColumn: name, valueColumn: "n" })).rows).toEqual([
