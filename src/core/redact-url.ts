@@ -1,19 +1,22 @@
 const SCHEME = /^\s*[a-z][a-z\d+.-]*:\/\//i;
+/** As in the connection strings of .NET, ODBC, libpq and redis-py: `HOST:PORT,password=…`. */
+const PASSWORD_FIELD = /[\s,;?&](?:password|passwd|pwd)\s*=/i;
 
 /**
  * Hides the credentials and the query of a URL, an address or a list of them, for a message or a report.
  *
  * The text need not be valid, and a password may contain any character, including `@`, `/`, `#` and `,`. So this hides
  * everything between the first scheme and the last `@`, which in a list includes the earlier entries. For example,
- * `https://ada:pw@host/path?key=1` becomes `https://***@host/path?***`.
+ * `https://ada:pw@host/path?key=1` becomes `https://***@host/path?***`. A password field counts as the start of a query.
  */
 export function redactUrl(text: string): string {
   const [scheme = ""] = SCHEME.exec(text) ?? [];
   const at = text.lastIndexOf("@");
-  const query = text.indexOf("?");
+  const ends = [text.indexOf("?"), text.search(PASSWORD_FIELD)].filter((index) => index >= 0);
+  const query = ends.length === 0 ? -1 : Math.min(...ends);
   // Either the password contains the `?`, or the query contains the `@`. So no part is safe to show.
   if (query >= 0 && query < at) return `${scheme}***`;
-  const shown = query < 0 ? text : `${text.slice(0, query)}?***`;
+  const shown = query < 0 ? text : `${text.slice(0, query + 1)}***`;
   return at < 0 ? shown : `${scheme}***${shown.slice(at)}`;
 }
 
@@ -26,9 +29,13 @@ export function redactEntry(entry: string, list: string): string {
   return redactUrl(list.includes("@") ? list : entry);
 }
 
-/** Whether the text looks like `USER:PASSWORD@HOST`. The `@` of a member's `ID@ZONE=HOST:PORT` does not count. */
+export function hasPasswordField(text: string): boolean {
+  return PASSWORD_FIELD.test(text);
+}
+
+/** Whether the text looks like `USER:PASSWORD@HOST`, or has a password field. The `@` of a member's `ID@ZONE=HOST:PORT` does not count. */
 export function hasPassword(text: string): boolean {
-  return /^[^:]*:.*@(?![^,:=]*=)/s.test(text);
+  return /^[^:]*:.*@(?![^,:=]*=)/s.test(text) || hasPasswordField(text);
 }
 
 /**
@@ -37,6 +44,8 @@ export function hasPassword(text: string): boolean {
  */
 export function isUrlWithCredentials(text: string): boolean {
   return (
-    /^[^/]*:\/\/[^/@:]*(?:@|:.*@)/s.test(text) || /^[^:]*:.*@[^@=,]+:\d+(?:[,/]|$)/s.test(text)
+    /^[^/]*:\/\/[^/@:]*(?:@|:.*@)/s.test(text) ||
+    /^[^:]*:.*@[^@=,]+:\d+(?:[,/]|$)/s.test(text) ||
+    hasPasswordField(text)
   );
 }

@@ -1,31 +1,16 @@
 import { isIP } from "node:net";
 import type { Redis } from "ioredis";
 import { messageOf } from "../../../core/errors.ts";
-import { redactUrl } from "../../../core/redact-url.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { Shell } from "../../shell.ts";
 import { malformed } from "../row.ts";
+import { parseRedisUrl, type RedisUrl } from "./redis-url.ts";
 
-const DEFAULT_PORT = 6379;
 const SLOTS = 16_384;
 /** For a connection, and for the next bytes of a response. */
 const TIMEOUT_MS = 30_000;
 /** A server may close idle connections, and one is idle while another primary is scanned. */
 const PING_MS = 1_000;
-
-export function isRedisUrl(text: string): boolean {
-  return /^(?:redis|valkey)s?:\/\//i.test(text);
-}
-
-interface Target {
-  readonly host: string;
-  readonly port: number;
-  readonly isTls: boolean;
-  readonly username: string;
-  readonly password: string;
-  /** undefined: the URL names none. */
-  readonly database: number | undefined;
-}
 
 /** One connection to one server. It never reconnects, because a cursor is not valid after a restart or a failover. */
 export class RedisServer implements Disposable {
@@ -45,7 +30,7 @@ export class RedisServer implements Disposable {
     signal.addEventListener("abort", this.#close);
   }
 
-  static async open(target: Target, signal: AbortSignal): Promise<RedisServer> {
+  static async open(target: RedisUrl, signal: AbortSignal): Promise<RedisServer> {
     const { host, port, isTls, username, password, database = 0 } = target;
     const { default: ioredis } = await import("ioredis");
     const redis = new ioredis.Redis({
@@ -116,7 +101,7 @@ export interface RedisServers extends Disposable {
 }
 
 export async function openRedisServers(url: string, { env, signal }: Shell): Promise<RedisServers> {
-  const target = targetOf(url, env["REDISCLI_AUTH"] ?? "");
+  const target = parseRedisUrl(url, env["REDISCLI_AUTH"] ?? "");
   using stack = new DisposableStack();
   const seed = stack.use(await RedisServer.open(target, signal));
   const isCluster = /^cluster_enabled:1/m.test(await seed.run((redis) => redis.info()));
@@ -142,31 +127,6 @@ export async function openRedisServers(url: string, { env, signal }: Shell): Pro
   };
 }
 
-function targetOf(text: string, password: string): Target {
-  const url = URL.parse(text);
-  try {
-    if (
-      url === null ||
-      url.hostname === "" ||
-      !/^\/?\d{0,9}$/.test(url.pathname + url.search + url.hash)
-    )
-      throw new URIError();
-    return {
-      host: url.hostname.replace(/^\[|\]$/g, ""),
-      port: Number(url.port || DEFAULT_PORT),
-      isTls: /^(?:redis|valkey)s:/.test(url.protocol),
-      username: decodeURIComponent(url.username),
-      password: decodeURIComponent(url.password) || password,
-      database: url.pathname.length > 1 ? Number(url.pathname.slice(1)) : undefined,
-    };
-  } catch {
-    throw malformed(
-      `'${redactUrl(text)}' is not a URL such as redis://HOST:${DEFAULT_PORT}/0`,
-      "Put a password with special characters in REDISCLI_AUTH.",
-    );
-  }
-}
-
 /** Refuses a server from which a scan would return less than the user expects. */
 async function checkedInfoOf(server: RedisServer): Promise<string> {
   const info = await server.run((redis) => redis.info());
@@ -184,7 +144,7 @@ async function checkedInfoOf(server: RedisServer): Promise<string> {
 /** @param filled the databases that have keys, on any primary */
 function checkDatabase(
   { name }: RedisServer,
-  { database }: Target,
+  { database }: RedisUrl,
   filled: ReadonlySet<number>,
 ): void {
   const others = [...filled].filter((it) => it !== (database ?? 0));
@@ -199,8 +159,8 @@ function checkDatabase(
 
 async function primariesOf(
   seed: RedisServer,
-  target: Target,
-): Promise<Iterable<Pick<Target, "host" | "port">>> {
+  target: RedisUrl,
+): Promise<Iterable<Pick<RedisUrl, "host" | "port">>> {
   const ranges = await seed.run((redis) => redis.cluster("SLOTS"));
   // A node that does not know its own address reports none.
   const addresses = ranges.map(([, , node]) => ({

@@ -10,7 +10,7 @@ import { checkRows } from "./check-rows.ts";
 import { openFileInput } from "./input.ts";
 import type { ImportFlags } from "./job.ts";
 import { openRedisInput } from "./redis-input.ts";
-import { isRedisUrl } from "./redis-servers.ts";
+import { isRedisUrl, rejectConnectionString } from "./redis-url.ts";
 import { reportBuckets, reportOutcome, type Outcome } from "./report.ts";
 import { storeRows } from "./store-rows.ts";
 import { Targets } from "./targets.ts";
@@ -36,6 +36,7 @@ export async function runImport(
     isTyped: origin === "cli",
     ambient: AMBIENT.get(origin),
   });
+  await rejectConnectionString(from);
   await using input = await (isRedisUrl(from) ? openRedisInput : openFileInput)(
     from,
     flags,

@@ -1,4 +1,6 @@
 // A password in a URL or an address appears in no message, wherever it was typed.
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import { inspect } from "node:util";
 import { describe, expect, test } from "vitest";
 import { KeyvQuorate } from "../../../../src/client/adapters/keyv.ts";
@@ -112,6 +114,31 @@ describe("kv", () => {
       const isUsed = command === "import URL" && url.startsWith("redis://") && URL.canParse(url);
       expect(output, url).toContain(isUsed ? "the Redis at 127.0.0.1:1:" : "***");
     }
+  });
+
+  test.each(["import URL", "import rows URL", "get k -e URL", "get k --token-file URL"])(
+    "%s does not print the password of a connection string",
+    async (command) => {
+      const forms = [
+        "127.0.0.1:1,password=PW,ssl=True",
+        "rediss://127.0.0.1:1,password=PW,ssl=True",
+        "rediss://127.0.0.1,password=PW",
+        "unix:///run/redis.sock?db=0&password=PW",
+        "host=127.0.0.1;Password=PW",
+      ];
+      for (const url of forms.flatMap((form) => PASSWORDS.map((it) => form.replace("PW", it)))) {
+        const output = await outputOf(command.split(" ").map((word) => word.replace("URL", url)));
+        expect(output, url).not.toMatch(LEAK);
+        if (command === "import URL") expect(output, url).toContain("REDISCLI_AUTH");
+      }
+    },
+  );
+
+  test("import reads a file whose name looks like an address", async () => {
+    const file = join(temporaryFolder(), "12:00@east,password=no.jsonl");
+    await writeFile(file, '{"key":"a","value":"1"}');
+    const argv = ["import", file, "--dry-run", "-e", await FakeNode.closedUrl()];
+    expect(await outputOf(argv)).toContain("would import 1");
   });
 
   test.each(["redis", "etcd"])("the driver %s does not print the password", async (name) => {
