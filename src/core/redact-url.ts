@@ -21,12 +21,12 @@ export function redactUrl(text: string): string {
 }
 
 /**
- * As {@link redactUrl}, for one entry of a comma-separated list. If the list has an `@`, this returns the whole list,
+ * As {@link redactUrl}, for one entry of a comma-separated list. If the list has an `@` or a password field, this returns the whole list,
  * redacted, because the entry may be a fragment of a password: `http://ada:se,cret@host` splits into `http://ada:se`,
  * in which `redactUrl` would find nothing to hide, and `cret@host`.
  */
 export function redactEntry(entry: string, list: string): string {
-  return redactUrl(list.includes("@") ? list : entry);
+  return redactUrl(list.includes("@") || hasPasswordField(list) ? list : entry);
 }
 
 export function hasPasswordField(text: string): boolean {

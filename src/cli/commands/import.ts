@@ -33,7 +33,9 @@ export function addImport(program: KvCommand, shell: Shell): void {
       ).choices(["default", "none"]),
     )
     .option("--keep-last", "if rows of one key differ, store the last instead of failing")
-    .addOption(skipOption());
+    .addOption(skipOption())
+    .option("--redis-cert <FILE>", "client certificate (PEM) for a Redis that requires one")
+    .option("--redis-key <FILE>", "its private key (default: in the file of --redis-cert)");
   addWriteOptions(addBucketOptions(command))
     .option("--keep-buckets", "a row's own bucket wins over the selected one")
     .addOption(

@@ -1,5 +1,7 @@
 // `kv import redis://…` against real servers of Redis and Valkey.
+import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";
+import { join } from "node:path";
 import { Cluster, type Redis } from "ioredis";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
@@ -7,9 +9,11 @@ import { needsConda } from "../../support/conda-tools.ts";
 import { FakeNode, WRITTEN } from "../../support/fakes/fake-node.ts";
 import { importTarget, storedTexts } from "../../support/fakes/fake-rows.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
+import { freePorts } from "../../support/processes/free-ports.ts";
 import { Subprocess, waitFor } from "../../support/processes/real-kv.ts";
 import { startRedis, startRedisCluster } from "../../support/processes/redis.ts";
 import { kv } from "../../support/processes/shell.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 /** Many pages of a scan. `IMPORT_REDIS_KEYS=100000` tries a larger server. */
 const KEYS = Number(process.env["IMPORT_REDIS_KEYS"] ?? 20_000);
@@ -164,9 +168,10 @@ describe.skipIf(!needsConda("valkey-server", "redis-server"))(
         await waitFor("the slots to be served", () => redis.set("a", "1").catch(() => undefined));
         await redis.call("CONFIG", "SET", "requirepass", "other");
         const refused = await importFrom(url);
-        const [, rights = ""] = /needs (.*)\./.exec(refused.stderr) ?? [];
+        const rights = refused.stderr.match(/(?<= )[~+][\w@*|-]+/g) ?? [];
         expect(refused.exitCode).toBe(7);
-        await redis.call("ACL", "SETUSER", "ada", "on", ">s3c/ret", ...rights.split(" "));
+        await redis.call("ACL", "SETUSER", "ada", "on", ">s3c/ret", ...rights);
+        expect(await redis.call("ACL", "DRYRUN", "ada", "PING")).toBe("OK");
         const as = (credentials: string): string => url.replace("//", `//${credentials}@`);
         const results = [
           await importFrom(as("ada"), { env: { REDISCLI_AUTH: "s3c/ret" } }),
@@ -176,6 +181,27 @@ describe.skipIf(!needsConda("valkey-server", "redis-server"))(
         ];
         expect(results.map(({ exitCode }) => exitCode)).toEqual([0, 0, 2, 7]);
         expect(JSON.stringify(results)).not.toContain("s3c");
+      });
+
+      test("leaves the eviction order as it is, and says if it may not", async () => {
+        const { redis, url } = await startRedis(program, ["--maxmemory-policy", "allkeys-lru"]);
+        await redis.set("cold", "1");
+        await redis.restore(
+          "cold",
+          0,
+          await redis.dumpBuffer("cold"),
+          "REPLACE",
+          "IDLETIME",
+          9_000,
+        );
+        expect(await importFrom(url)).toMatchObject({ exitCode: 0, stored: { cold: "1" } });
+        expect(await redis.object("IDLETIME", "cold")).toBeGreaterThan(8_000);
+        await redis.call("ACL", "SETUSER", "default", "-client");
+        expect(await importFrom(url)).toEqual({
+          exitCode: 0,
+          stderr: expect.stringContaining("refuses CLIENT NO-TOUCH"),
+          stored: { cold: "1" },
+        });
       });
 
       test("refuses a cluster that moves a slot, before or during the import", async () => {
@@ -203,6 +229,53 @@ describe.skipIf(!needsConda("valkey-server", "redis-server"))(
         async () => second?.redis.status !== "ready" || undefined,
       );
       await expectRefusal(first?.url ?? "", 8, `127.0.0.1:${second?.port}`);
+    });
+
+    test("never reads another cluster that has an announced address", async () => {
+      const [[first, second], [other]] = await Promise.all([
+        startRedisCluster("redis-server", 2),
+        startRedisCluster("redis-server", 1),
+      ]);
+      if (!first || !second || !other) throw new Error("no cluster");
+      await Promise.all([second.redis.set("a", "named"), other.redis.set("a", "other")]);
+      await second.redis.call("CONFIG", "SET", "cluster-announce-port", other.port);
+      await waitFor("the address to spread", async () => {
+        const slots = await first.redis.cluster("SLOTS");
+        return slots.some(([, , node]) => node?.[1] === other.port) || undefined;
+      });
+      await expectRefusal(first.url, 2, "leads to another node");
+      expect(await importFrom(second.url)).toMatchObject({ exitCode: 0, stored: { a: "named" } });
+    });
+
+    test("reads a cluster over TLS that announces IP addresses and requires a client certificate", async () => {
+      const [cert = "", key = ""] = ["cert", "key"].map((name) => join(temporaryFolder(), name));
+      const request = `req -config /dev/null -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -addext subjectAltName=DNS:localhost -keyout ${key} -out ${cert}`;
+      execFileSync("openssl", request.split(" "), { stdio: "ignore" });
+      const nodes = await startRedisCluster("redis-server", 2);
+      const ports = await freePorts(nodes.length);
+      for (const [at, { redis }] of nodes.entries()) {
+        const files = ["tls-cert-file", cert, "tls-key-file", key, "tls-ca-cert-file", cert];
+        await redis.call("CONFIG", "SET", ...files, "tls-port", ports[at] ?? 0);
+      }
+      await nodes[1]?.redis.set("a", "1");
+      await waitFor("the TLS ports to spread", async () => {
+        const shards = JSON.stringify(await nodes[0]?.redis.call("CLUSTER", "SHARDS"));
+        return shards.includes(`${ports[1]}`) || undefined;
+      });
+      const node = await FakeNode.closedUrl();
+      const preview = (host: string, ...flags: readonly string[]) =>
+        new Subprocess(
+          ["import", `rediss://${host}:${ports[0]}`, "--dry-run", "-e", node, ...flags],
+          {
+            env: { NODE_EXTRA_CA_CERTS: cert },
+          },
+        ).ended;
+      const identity = ["--redis-cert", cert, "--redis-key", key];
+      expect((await preview("localhost", ...identity)).stdout.toString()).toContain(
+        "would import 1",
+      );
+      expect((await preview("localhost")).stderr).toContain("give --redis-cert");
+      expect((await preview("127.0.0.1", ...identity)).stderr).toContain("does not match");
     });
 
     test("refuses a replica that has lost its primary, and the options of files", async () => {

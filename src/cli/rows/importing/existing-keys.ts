@@ -117,8 +117,7 @@ export class ExistingKeys {
       const sinceMs = client.now();
       const found = await client.get(key, { bucket, timeoutMs });
       if (!this.decide(row, target, found)) return NOT_WRITTEN;
-      const seen: Mode = found.context === undefined ? "lww" : "siblings";
-      const mode = target.properties?.mode ?? this.#modes.getOrInsert(bucket, seen);
+      const mode = target.properties?.mode ?? this.#guessMode(bucket, found);
       // `lww` has no other guard for a key that was written or deleted just now, and that the read has found replaceable.
       const guard = mode === "lww" && isRecent ? {} : guardAfter(found, { mode, sinceMs });
       written = await this.#tryWrite(row, writer, guard);
@@ -128,6 +127,10 @@ export class ExistingKeys {
       throw conflictError(`the key ${keyName(key)} in bucket '${bucket}' keeps changing`);
     earlier?.stored(row, unexpiredOf(row, client.now()));
     return written;
+  }
+
+  #guessMode(bucket: string, { context }: ReadResult): Mode {
+    return this.#modes.getOrInsert(bucket, context === undefined ? "lww" : "siblings");
   }
 
   /** @returns undefined unless the row can be written without a read */

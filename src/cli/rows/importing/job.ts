@@ -6,10 +6,11 @@ import type { Choice } from "../reading/reading.ts";
 import type { RowBuckets } from "../row-buckets.ts";
 import type { Existing } from "../row-writer.ts";
 import type { Input } from "./input.ts";
+import type { RedisCertificateFlags } from "./redis-certificate.ts";
 import type { CheckFlags } from "./row-check.ts";
 import type { Targets } from "./targets.ts";
 
-export interface ImportFlags extends WriteFlags, Choice, CheckFlags {
+export interface ImportFlags extends WriteFlags, Choice, CheckFlags, RedisCertificateFlags {
   readonly concurrency: Concurrency;
   readonly dryRun?: boolean;
   readonly existing?: Existing;

@@ -8,7 +8,13 @@ import type { Choice } from "../reading/reading.ts";
 import { malformed, type Fields } from "../row.ts";
 import { oversizedValue, Unstorable } from "../unstorable.ts";
 import type { Input } from "./input.ts";
+import {
+  loadRedisCertificate,
+  rejectRedisCertificate,
+  type RedisCertificateFlags,
+} from "./redis-certificate.ts";
 import { openRedisServers, type RedisServer } from "./redis-servers.ts";
+import { parseRedisUrl } from "./redis-url.ts";
 
 /** Few enough that Redis's other clients hardly wait. */
 const SCAN_COUNT = 500;
@@ -25,22 +31,30 @@ type Command = readonly [name: string, key: Buffer];
 
 /** The strings of a running Redis or Valkey, with their bytes and expiries. It only reads. */
 export async function openRedisInput(
-  url: string,
-  choice: Choice,
+  text: string,
+  flags: Choice & RedisCertificateFlags,
   { output, shell }: Terminal,
 ): Promise<Input> {
-  const unfit = givenFileOption(choice);
+  const unfit = givenFileOption(flags);
   if (unfit !== undefined) throw malformed(`${unfit} applies to a file, not to a Redis`);
-  using servers = await openRedisServers(url, shell);
+  const url = parseRedisUrl(text, shell.env["REDISCLI_AUTH"] ?? "");
+  if (!url.isTls) rejectRedisCertificate(flags);
+  const access = { secureContext: await loadRedisCertificate(flags), signal: shell.signal };
+  using servers = await openRedisServers(url, access);
   await output.note(`reading from ${servers.all.map(({ name }) => name).join(", ")}`);
   if (servers.isEmpty)
     await output.warn("the Redis has no keys, so there is nothing to import; check its address");
+  if (servers.disturbsEviction) {
+    await output.warn(
+      "the Redis refuses CLIENT NO-TOUCH, so it will count every key as just used when it evicts; that command needs Redis 7.2 and the right +client|no-touch",
+    );
+  }
   return {
     kind: "server",
     mayBeExport: false,
     bytes: "rows only",
     async *entries(options) {
-      using current = await openRedisServers(url, shell);
+      using current = await openRedisServers(url, access);
       for (const server of current.all) yield* scan(server, options);
       await current.checkUnchanged();
     },

@@ -9,6 +9,7 @@ import { ROW_TIMEOUT_MS, RowClient } from "../row-client.ts";
 import { checkRows } from "./check-rows.ts";
 import { openFileInput } from "./input.ts";
 import type { ImportFlags } from "./job.ts";
+import { rejectRedisCertificate } from "./redis-certificate.ts";
 import { openRedisInput } from "./redis-input.ts";
 import { isRedisUrl, rejectConnectionString } from "./redis-url.ts";
 import { reportBuckets, reportOutcome, type Outcome } from "./report.ts";
@@ -37,6 +38,7 @@ export async function runImport(
     ambient: AMBIENT.get(origin),
   });
   await rejectConnectionString(from);
+  if (!isRedisUrl(from)) rejectRedisCertificate(flags);
   await using input = await (isRedisUrl(from) ? openRedisInput : openFileInput)(
     from,
     flags,

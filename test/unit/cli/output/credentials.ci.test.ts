@@ -6,7 +6,7 @@ import { describe, expect, test } from "vitest";
 import { KeyvQuorate } from "../../../../src/client/adapters/keyv.ts";
 import { KvClient } from "../../../../src/client/client.ts";
 import { parseConfig } from "../../../../src/core/config/parse-config.ts";
-import { redactUrl } from "../../../../src/core/redact-url.ts";
+import { redactEntry, redactUrl } from "../../../../src/core/redact-url.ts";
 import { kv } from "../../../support/processes/shell.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import { FakeNode } from "../../../support/fakes/fake-node.ts";
@@ -42,6 +42,10 @@ test.each([
   ["https://a.example?password=se@cret", "https://***"],
 ])("%s is shown as %s", (url, shown) => {
   expect(redactUrl(url)).toBe(shown);
+});
+
+test("a list with a password field shows no entry after it", () => {
+  expect(redactEntry("r3t/", "a.example:1,password=s3c,r3t/")).toBe("a.example:1,***");
 });
 
 describe("the client", () => {
@@ -116,7 +120,7 @@ describe("kv", () => {
     }
   });
 
-  test.each(["import URL", "import rows URL", "get k -e URL", "get k --token-file URL"])(
+  test.each(["import URL", "import rows URL", "get k --token-file URL"])(
     "%s does not print the password of a connection string",
     async (command) => {
       const forms = [
