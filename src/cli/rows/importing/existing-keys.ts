@@ -1,6 +1,6 @@
 import { RESTORE_START } from "../../../client/calls/call-options.ts";
 import { contentsOf, etagOf, type ReadResult } from "../../../client/responses/reading.ts";
-import type { Mode } from "../../../core/buckets/bucket.ts";
+import type { Bucket } from "../../../client/calls/bucket-calls.ts";
 import { hasCode } from "../../../core/errors.ts";
 import { timestampOfMs } from "../../../core/hlc.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
@@ -32,6 +32,8 @@ const DIFFERENCES: Readonly<Record<Difference, string>> = {
   "later-expiry": "has this value, but with a later expiry or none",
   lease: "is a held lock, which only --include-leases overwrites",
 };
+
+type Mode = Bucket["mode"];
 
 interface Options {
   /** undefined: a row that would replace something is refused. */
