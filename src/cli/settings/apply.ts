@@ -30,8 +30,11 @@ const WITHOUT_PROFILE = new Set([
 /** For these commands the endpoints are the subject and not a way to the cluster, so their default never grows. */
 const WITHOUT_FAILOVER = new Set(["debug profile", "proxy-config"]);
 
+/** These read only files, and take only their output format from the profile. */
+export const OF_FILES = ["backup ls", "backup verify", "test report"];
+
 /** These read the profile, but send nothing to its cluster. */
-const WITHOUT_REQUESTS = new Set(["config show", "install"]);
+const WITHOUT_REQUESTS = new Set(["config show", "install", ...OF_FILES]);
 
 /** Endpoints that replace the fixed default; undefined if there are none. */
 type FindEndpoints = (env: Env) => Promise<string | undefined>;
@@ -48,7 +51,7 @@ export async function applySettings(
   const chain = chainOf(command);
   const needsProfile =
     !WITHOUT_PROFILE.has(chain.at(-2)?.name() ?? "") && usersFileOf(command, env) === undefined;
-  if (needsProfile) refuseEmptyTargets(command, chain, env);
+  if (needsProfile && !OF_FILES.includes(pathOf(command))) refuseEmptyTargets(command, chain, env);
   const profile = needsProfile ? await profileFor(command, env) : undefined;
   const settings = await resolveSettings(command, { env, profile, devEndpoints });
   const usesDefaultCluster =

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { flagOf } from "../../core/config/config.ts";
 import { CliError, EXIT } from "../exit-code.ts";
-import { chainOf } from "./apply.ts";
+import { chainOf, OF_FILES } from "./apply.ts";
 import type { Env } from "./effective.ts";
 import { FILE_VARIABLE, NODE_VARIABLE, usersFileOf } from "./users-file.ts";
 
@@ -11,7 +11,6 @@ const FOR_TLS = ["ca", "cert", "key"];
 /** A user who passes these to `kv serve` would wrongly believe that the node encrypts or authenticates. */
 const FOR_SAFETY = [...FOR_TLS, "tokenFile"];
 const WITHOUT_NODES = new Set(["serve", "install", "dev", "version", "check", "completion"]);
-const OF_FILES = ["backup ls", "backup verify", "test report"];
 
 /**
  * Returns a warning about flags on the command line that have no effect on this command.

@@ -74,6 +74,7 @@ describe("an empty variable", () => {
     expect((await kv(["put", "k", "v", "-b", "b", "-e", node.url], empty)).exitCode).toBe(0);
     expect((await kv(["status", "-e", node.url], empty)).stderr).not.toContain("is empty");
     expect((await kv(["version"], empty)).exitCode).toBe(0);
+    expect((await kv(["backup", "verify", "/no/file"], empty)).stderr).toContain("/no/file");
   });
 });
 
