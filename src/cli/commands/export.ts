@@ -71,8 +71,8 @@ you can read. It is not a snapshot. --keys takes the output of kv ls -o jsonl,
 or any file that kv import reads.
 
 If a key cannot be read, the export fails and leaves FILE.part. So it does, with
-exit code 4, if FILE exists and has over twice as many rows, or a key that still
-has a value but was not listed.`;
+exit code 4, if FILE exists and has over twice as many unexpired rows, or a key
+that still has a value but was not listed.`;
 
 /** A listing brings its values, so a window of rows would only hold them in memory. */
 const ONE_AT_A_TIME: Concurrency = { base: 1, max: 1 };

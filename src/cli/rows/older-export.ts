@@ -1,6 +1,7 @@
 import { stat } from "node:fs/promises";
 import { contentsOf } from "../../client/responses/reading.ts";
 import { base64url } from "../../core/encoding/bytes.ts";
+import { fieldsOf } from "../../core/encoding/json-fields.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import { RowNumbers } from "../backup/row-numbers.ts";
 import { CliError, EXIT } from "../exit-code.ts";
@@ -10,7 +11,7 @@ import { isExported, type ExportOptions } from "./export-rows.ts";
 import { ordered } from "./ordered.ts";
 import type { RowClient } from "./row-client.ts";
 import { openRowFile } from "./row-file.ts";
-import { parseKeyRow, type KeyRow } from "./row.ts";
+import { parseKeyRow, type Fields, type KeyRow } from "./row.ts";
 
 interface CheckOptions extends Pick<
   ExportOptions,
@@ -25,7 +26,7 @@ interface CheckOptions extends Pick<
 /**
  * The file that an export is about to replace.
  *
- * Invariant: it is replaced only if it is a list of rows, the export has at least half as many, and none of its keys is
+ * Invariant: it is replaced only if it is a list of rows, the export has at least half as many as have not expired, and none of its keys is
  * missing from the export although it had a value throughout. A listing that failed halfway looks like a complete one,
  * and the wrong cluster like one whose keys were deleted. The older file may then be the only copy.
  */
@@ -59,7 +60,7 @@ export class OlderExport {
   ): Promise<string | undefined> {
     const count = { rows: 0 };
     try {
-      const dropped = this.#dropped(options.bucket, count, shell);
+      const dropped = this.#dropped(options.bucket, count, { shell, nowMs: client.now() });
       const reads = ordered(dropped, options.concurrency.base, async (row) =>
         (await this.#wasLive(row, client, options)) ? row : undefined,
       );
@@ -78,13 +79,18 @@ export class OlderExport {
   }
 
   /** Its keys that the new export lacks. */
-  async *#dropped(bucket: string, count: { rows: number }, shell: Shell): AsyncGenerator<KeyRow> {
+  async *#dropped(
+    bucket: string,
+    count: { rows: number },
+    { shell, nowMs }: { readonly shell: Shell; readonly nowMs: number },
+  ): AsyncGenerator<KeyRow> {
     const options = { choice: {}, keysOnly: true, shell, onNote: () => undefined };
     await using rows = await openRowFile(this.#file, options);
     for await (const entry of rows.entries) {
-      const own = parseKeyRow(entry.fields());
+      const fields = entry.fields();
+      const own = parseKeyRow(fields);
       const row = { key: own.key, bucket: own.bucket ?? bucket };
-      count.rows += 1;
+      if (!hasExpired(fields, nowMs)) count.rows += 1;
       if (this.#exported.get(nameOf(row)) === undefined) yield row;
     }
   }
@@ -109,6 +115,14 @@ export class OlderExport {
       throw error;
     }
   }
+}
+
+/** An import would leave such a row out, so nothing is lost with it. */
+function hasExpired(fields: Fields | undefined, nowMs: number): boolean {
+  const siblings = fields?.get("siblings");
+  if (Array.isArray(siblings)) return siblings.every((it) => hasExpired(fieldsOf(it), nowMs));
+  const expiresAt = fields?.get("expiresAt");
+  return typeof expiresAt === "string" && Date.parse(expiresAt) <= nowMs;
 }
 
 function nameOf({ bucket, key }: KeyRow): string {

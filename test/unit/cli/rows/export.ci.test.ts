@@ -120,6 +120,13 @@ describe("kv export", () => {
     },
   );
 
+  test("rows that have expired do not keep the older file", async () => {
+    await using node = await FakeNode.open(withReadiness(storesValues()));
+    await writeFile(file, rows(10).replaceAll("}", ',"expiresAt":"2026-01-01T00:00:00Z"}'));
+    const result = await kv(["export", file, "--keys", "-", "-e", node.url], { stdin: rows(1) });
+    expect(result.exitCode).toBe(0);
+  });
+
   test("a key that was written again after the listing does not keep the older file", async () => {
     const later = new Date(Date.now() + 60_000).toUTCString();
     await using node = await FakeNode.open(
