@@ -3,7 +3,7 @@ import { hasErrno } from "../node/io/files/has-errno.ts";
 
 /** What the shell gives a command. Tests give it streams of their own. */
 export interface Shell {
-  readonly stdin: Readable & { readonly isTTY?: boolean };
+  readonly stdin: Readable & { readonly isTTY?: boolean; readonly fd?: number };
   readonly stdout: Writable & {
     readonly isTTY?: boolean;
     readonly columns?: number;

@@ -1,3 +1,4 @@
+import { fstatSync } from "node:fs";
 import { Argument, Option, type Command } from "commander";
 import { VALUE_BYTES_MAX } from "../../../core/buckets/bucket.ts";
 import { KvError } from "../../../core/errors.ts";
@@ -122,7 +123,7 @@ async function valueOf(
     );
   }
   if (arg !== undefined && (isLiteral || arg !== "-")) {
-    if (!isLiteral) checkNotFileName(arg, "kv put KEY - < FILE");
+    if (!isLiteral) checkNotFileName(arg, "kv put KEY < FILE");
     return wordBytes(arg, "Pipe the value into stdin.");
   }
   const tooLarge = new KvError(
@@ -130,11 +131,17 @@ async function valueOf(
     `the value has more than ${VALUE_BYTES_MAX} bytes, the limit for any bucket`,
   );
   const value = await readInput(undefined, { bytesMax: VALUE_BYTES_MAX, tooLarge }, shell);
-  if (arg !== undefined || value.length > 0) return value;
+  if (arg !== undefined || value.length > 0 || isEmptyFile(shell.stdin)) return value;
   // Under cron, `kv put KEY $UNSET` would otherwise replace the key's value with nothing.
   throw new CliError(
     EXIT.usage,
     "no value is given, and stdin is empty",
     "To store an empty value, give '' or - as VALUE.",
   );
+}
+
+/** As in `kv put KEY < FILE`. What cron and a failed command give is a device or a pipe. */
+function isEmptyFile({ fd }: Shell["stdin"]): boolean {
+  const found = fd === undefined ? undefined : fstatSync(fd);
+  return found?.isFile() === true && found.size === 0;
 }

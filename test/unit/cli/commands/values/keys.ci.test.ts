@@ -4,7 +4,7 @@
 // `problem(code)` is an error response.
 // `found(value)` is a successful read, and `storesValues()` an in-memory store. Their default ETag is "e1".
 import { once } from "node:events";
-import { writeFile } from "node:fs/promises";
+import { open, writeFile } from "node:fs/promises";
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -29,6 +29,17 @@ test.for(["put", "txn put"])("kv %s does not take a value for a file", async (wo
   const { exitCode, stderr } = await kv([...words.split(" "), "k", `@${file}`, "-e", node.url]);
   expect([exitCode, stderr]).toEqual([2, expect.stringContaining("needs -- before it")]);
   expect(node.requests).toEqual([]);
+});
+
+test("kv put stores an empty file on stdin, but not the empty stdin of cron", async () => {
+  await using node = await FakeNode.open(storesValues());
+  const putFrom = async (file: string): Promise<number> => {
+    await using handle = await open(file, "a+");
+    const stdin = Object.assign(new PassThrough().end(), { fd: handle.fd });
+    return (await kv(["put", "k", "-e", node.url], { stdin })).exitCode;
+  };
+  expect(await putFrom(join(temporaryFolder(), "empty"))).toBe(0);
+  expect(await putFrom("/dev/null")).toBe(2);
 });
 
 test("kv del deletes the siblings that it reads, or only those of --causal-context", async () => {
