@@ -133,7 +133,7 @@ describe("kv", () => {
       for (const url of forms.flatMap((form) => PASSWORDS.map((it) => form.replace("PW", it)))) {
         const output = await outputOf(command.split(" ").map((word) => word.replace("URL", url)));
         expect(output, url).not.toMatch(LEAK);
-        if (command === "import URL") expect(output, url).toContain("REDISCLI_AUTH");
+        expect(output.includes("REDISCLI_AUTH"), url).toBe(command === "import URL");
       }
     },
   );
