@@ -1,22 +1,12 @@
 import { signal } from "@preact/signals";
 import { NoResponse, Refusal } from "./errors.ts";
-
-const TOKEN = "quorate-token";
+import { login } from "./login.ts";
 
 /** Longer than any `timeout` parameter that the console sends. A frozen node accepts requests, but never responds. */
 const RESPONSE_TIMEOUT_MS = 30_000;
 
-/** The user's access token; empty if there is none. It is kept until the tab closes. */
-export const token = signal(sessionStorage.getItem(TOKEN) ?? "");
-
 /** Whether the user has logged out, or the node has responded with 401. Only a login then sends a request. */
 export const needsLogin = signal(false);
-
-export function setToken(text: string): void {
-  token.value = text;
-  if (text === "") sessionStorage.removeItem(TOKEN);
-  else sessionStorage.setItem(TOKEN, text);
-}
 
 export interface RequestOptions extends RequestInit {
   /** Statuses to accept in addition to those below 400. */
@@ -35,16 +25,16 @@ export interface RequestOptions extends RequestInit {
 export async function sendRequest(path: string, options: RequestOptions = {}): Promise<Response> {
   const { fine = [], timeoutMs = RESPONSE_TIMEOUT_MS, loginToken, signal, ...init } = options;
   if (needsLogin.value && loginToken === undefined) throw new Refusal(401, { title: "Logged out" });
-  const sentToken = loginToken ?? token.value;
+  const sentToken = loginToken ?? login.value?.token;
   const headers = new Headers(init.headers);
-  if (sentToken !== "") headers.set("Authorization", `Bearer ${sentToken}`);
+  if (sentToken !== undefined) headers.set("Authorization", `Bearer ${sentToken}`);
   // Safari 16 has no `AbortSignal.any`.
   const end = new AbortController();
   for (const cause of [signal, AbortSignal.timeout(timeoutMs)])
     cause?.addEventListener("abort", () => end.abort(cause.reason));
   const response = await fetch(path, { ...init, headers, signal: end.signal }).catch(noResponse);
   if (response.status < 400 || fine.includes(response.status)) return response;
-  if (response.status === 401 && sentToken === token.value) needsLogin.value = true;
+  if (response.status === 401 && sentToken === login.value?.token) needsLogin.value = true;
   throw new Refusal(response.status, await problemOf(response));
 }
 

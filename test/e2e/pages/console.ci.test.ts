@@ -95,10 +95,9 @@ describe.skipIf(!needs("chromium") || !needs("openssl"))("the console (TLS, user
   async function openAs(name: keyof typeof tokens, route: string): Promise<void> {
     await page.close();
     await openTab();
-    await page.getByLabel("Token").waitFor();
-    await page.evaluate(`sessionStorage.setItem("quorate-token", "${tokens[name]}")`);
     await open(route);
-    await page.reload();
+    await logIn(tokens[name]);
+    await page.getByTitle(`Logged in as ${name}`).waitFor();
   }
 
   async function edit(text: string): Promise<void> {
@@ -116,6 +115,7 @@ describe.skipIf(!needs("chromium") || !needs("openssl"))("the console (TLS, user
   async function expectNoTraceOfSecret(): Promise<void> {
     expect(await page.content()).not.toMatch(/secret|recipe/);
     expect(await page.locator("textarea").count()).toBe(0);
+    expect(page.url()).toBe(urlOf(""));
   }
 
   describe("the key list", () => {
@@ -315,24 +315,55 @@ describe.skipIf(!needs("chromium") || !needs("openssl"))("the console (TLS, user
       await logIn(tokens.bob);
       await page.getByTitle("Logged in as bob").waitFor();
       await expectNoTraceOfSecret();
-      expect(page.url()).toBe(urlOf(""));
     });
 
     test("returns the draft to the same user", async () => {
       await logIn(tokens.eve);
       expect(await field().inputValue()).toBe("a new recipe");
+      expect(page.url()).toBe(urlOf("keys/lww/secret"));
     });
   });
 
-  test("logs the user out of all tabs", async () => {
-    await using other = await context.newPage();
-    await openAs("ada", "keys/lww/secret");
-    await seeValue("the recipe");
-    await other.goto(urlOf("keys"));
-    await logIn(tokens.ada, other);
-    await press("Log out", other);
-    await page.getByLabel("Token").waitFor();
-    await expectNoTraceOfSecret();
+  describe("a logout in another tab", () => {
+    async function logOutElsewhere(name: keyof typeof tokens): Promise<void> {
+      await using other = await context.newPage();
+      await other.goto(urlOf("keys"));
+      await logIn(tokens[name], other);
+      await press("Log out", other);
+    }
+
+    beforeEach(async () => {
+      await openAs("ada", "keys/lww/?search=secret");
+      await follow("secret");
+      await seeValue("the recipe");
+    });
+
+    test("ends this session, and Back shows the next user none of its keys and searches", async () => {
+      await logOutElsewhere("ada");
+      await page.getByLabel("Token").waitFor();
+      await expectNoTraceOfSecret();
+      await page.reload();
+      await logIn(tokens.eve);
+      await page.getByTitle("Logged in as eve").waitFor();
+      await expectNoTraceOfSecret();
+      await follow("Keys");
+      await page.evaluate(
+        "new Promise((done) => { addEventListener('hashchange', done); history.go(-2); })",
+      );
+      await expectNoTraceOfSecret();
+    });
+
+    test("ends this session while it is on another page, but only if the user is the same", async () => {
+      await follow("Playground");
+      await logOutElsewhere("bob");
+      await page.goBack();
+      await seeValue("the recipe");
+      await follow("Playground");
+      await logOutElsewhere("ada");
+      await page.goBack();
+      await page.getByLabel("Token").waitFor();
+      await expectNoTraceOfSecret();
+    });
   });
 
   test("saves the text typed after two nodes were frozen during a save", async () => {
@@ -365,6 +396,5 @@ describe.skipIf(!needs("chromium") || !needs("openssl"))("the console (TLS, user
     await press("Log out");
     await page.getByLabel("Token").waitFor();
     await expectNoTraceOfSecret();
-    expect(page.url()).toBe(urlOf(""));
   });
 });

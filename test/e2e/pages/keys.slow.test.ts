@@ -156,7 +156,6 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
 
   it("keeps typed text when the bucket is changed or removed, or the token is rejected", async () => {
     await otherClient.admin.putBucket("short", {});
-    await page.addInitScript("sessionStorage.setItem('quorate-token', 'first')");
     await open("short/?pane=new");
     const field = page.getByRole("textbox", { name: "Value" });
     await field.fill("much work");

@@ -1,6 +1,6 @@
 import { useMutation } from "@tanstack/preact-query";
 import { useState, useLayoutEffect } from "preact/hooks";
-import { token } from "../../parts/request.ts";
+import { login } from "../../parts/login.ts";
 import { Card } from "../../parts/card.tsx";
 import { Notice } from "../../parts/notice.tsx";
 import { user } from "../node/user.ts";
@@ -74,7 +74,7 @@ export function CurrentUser() {
 }
 
 export function LogOut() {
-  if (token.value === "") return null;
+  if (login.value === undefined) return null;
   return (
     <button type="button" class="plain" onClick={() => confirmLeave() && logOut()}>
       Log out

@@ -1,7 +1,9 @@
 // Nothing outlives its user: the views are bound to whoever first saw them, and any other user gets a new page.
 import { signal } from "@preact/signals";
-import { needsLogin, requestJson, setToken, token } from "../../parts/request.ts";
-import { linkTo, replaceAddress } from "../navigation/place.ts";
+import { beginLogin, dropLogin, isRevoked, login, revokeLogin } from "../../parts/login.ts";
+import { needsLogin, requestJson } from "../../parts/request.ts";
+import { blankEntry, HOME } from "../navigation/entry.ts";
+import { address, replaceAddress } from "../navigation/place.ts";
 import { hasUnsaved } from "../navigation/unsaved.ts";
 import type { Nodes } from "../node/nodes-response.ts";
 import { queryClient } from "../node/queries.ts";
@@ -17,26 +19,27 @@ export const hasViews = signal(true);
 /** Whether the last session ended without a logout in this tab. */
 export const wasEnded = signal(false);
 
-/** The name of the user to whom the views and the URL belong. */
+/** The name of the user to whom the views and their route belong. */
 let owner: string | undefined;
-
-/** A duplicated tab has a copy of the token, so a logout is announced to the others, with the user's name. */
-const logouts = new BroadcastChannel("quorate-logout");
 
 /** Ends the session on a 401, or on a logout elsewhere. Call it once. */
 export function watchSession(): void {
   needsLogin.subscribe((isNeeded) => {
     if (!isNeeded) return;
-    owner = user.value?.name;
-    wasEnded.value = token.value !== "";
-    setToken("");
+    owner = login.value?.user ?? user.value?.name;
+    wasEnded.value = login.value !== undefined;
+    dropLogin();
+    // The route stays in memory, for the case that the same user returns.
+    if (owner !== undefined) blankEntry();
     if (!hasUnsaved()) discardViews();
   });
-  logouts.addEventListener("message", ({ data }) => {
-    if (token.value !== "" && data === user.value?.name) needsLogin.value = true;
-  });
+  addEventListener("storage", endIfRevoked);
   // Back can restore a page from the browser's memory, whose user may have logged out since.
   addEventListener("pageshow", ({ persisted }) => persisted && reload());
+}
+
+function endIfRevoked(): void {
+  if (login.value !== undefined && isRevoked(login.value)) needsLogin.value = true;
 }
 
 /** @throws if the node does not accept the token */
@@ -45,26 +48,21 @@ export async function logIn(loginToken: string): Promise<void> {
   const response = await requestJson<Nodes>("v1/nodes", { loginToken }).catch((error: unknown) => {
     throw error instanceof Refusal && error.status === 401 ? new Error(INVALID_TOKEN) : error;
   });
-  setToken(loginToken);
-  const isOwner = response.user?.name === owner;
-  if (isOwner && hasViews.value) {
-    needsLogin.value = false;
-    return;
-  }
-  // The URL names a bucket, a key and a search.
-  if (!isOwner && owner !== undefined) replaceAddress(linkTo());
-  reload();
+  const name = response.user?.name ?? "";
+  beginLogin({ token: loginToken, user: name });
+  const isOwner = name === (owner ?? "");
+  if (isOwner) replaceAddress(address.value);
+  if (isOwner && hasViews.value) needsLogin.value = false;
+  else reload();
 }
 
 /** Needs no response from any node. */
 export function logOut(): void {
-  logouts.postMessage(user.value?.name);
-  setToken("");
+  revokeLogin();
   needsLogin.value = true;
+  wasEnded.value = false;
   discardViews();
-  replaceAddress(linkTo());
-  // A link that is opened from now on is meant for the next user.
-  owner = undefined;
+  replaceAddress(HOME);
 }
 
 function discardViews(): void {

@@ -1,28 +1,21 @@
 import { computed, signal } from "@preact/signals";
+import { claimEntry, setEntryLink } from "./entry.ts";
 import { confirmLeave } from "./unsaved.ts";
 
+/** The position in the browser's history of the entry that is shown. */
+let position = claimEntry(0);
 /** The current route. It is kept in the URL fragment, so that every view can be linked to. */
 const hash = signal(location.hash);
-/** The position in the browser's history of the entry that is shown. */
-let position = historyPosition(0);
 
 // Back and Forward cannot be cancelled. If the user wants to stay, the step is undone before any view sees it.
 addEventListener("hashchange", () => {
-  const next = historyPosition(position + 1);
+  const next = claimEntry(position + 1);
   if (location.hash === hash.value || confirmLeave()) {
     position = next;
     hash.value = location.hash;
-  } else if (next === position) history.replaceState(position, "", hash.value);
+  } else if (next === position) setEntryLink(hash.value);
   else history.go(position - next);
 });
-
-/** Reads the position of the current history entry, or assigns one to a new entry. */
-function historyPosition(ifNew: number): number {
-  const state: unknown = history.state;
-  if (typeof state === "number") return state;
-  history.replaceState(ifNew, "");
-  return ifNew;
-}
 
 /** The raw fragment, for views whose routes are more than path segments. */
 export const address = computed<string>(() => hash.value);
@@ -51,13 +44,14 @@ export function go(...parts: readonly string[]): void {
 /** Navigates without asking, from a form whose input was saved or discarded on purpose. */
 export function leaveFor(link: string): void {
   location.hash = link;
+  claimEntry(position + 1);
   hash.value = location.hash;
 }
 
 /** Changes the URL without adding to the browser's history, for state that changes as the user types. */
 export function replaceAddress(link: string): void {
   hash.value = link;
-  history.replaceState(position, "", link);
+  setEntryLink(link);
 }
 
 /** A parameter in the fragment's query, as in `#/cluster?bucket=carts`; empty if it is absent. */
