@@ -1,9 +1,10 @@
 import "./dialog.css";
-import { useMutation } from "@tanstack/preact-query";
 import { useEffect, useId, useRef } from "preact/hooks";
 import type { ComponentChildren } from "preact";
+import { Dismiss } from "./dismiss.tsx";
 import { ErrorNotice } from "./error-notice.tsx";
 import { FailedChange } from "./errors.ts";
+import { useChange } from "./use-change.ts";
 
 interface DialogProps {
   readonly title: string;
@@ -25,7 +26,8 @@ export function Dialog(props: DialogProps) {
   const { title, action, isDangerous = false, isReady = true, onAct, onClose, children } = props;
   const element = useRef<HTMLDialogElement>(null);
   const id = useId();
-  const { error, isPending, mutate } = useMutation({ mutationFn: onAct, onSuccess: onClose });
+  const change = useChange(() => onAct().then(onClose));
+  const { error, isPending } = change;
   useEffect(() => element.current?.showModal(), []);
   useEffect(() => {
     // On a phone, the error appears below the visible part of a long form.
@@ -35,10 +37,12 @@ export function Dialog(props: DialogProps) {
   const isSent = isPending || (error instanceof FailedChange && error.isOutcomeUnknown);
   const act = (event: Event): void => {
     event.preventDefault();
-    mutate();
+    change.send();
   };
+  // Escape would look like a cancellation. A browser lets a page prevent only the first press.
+  const closed = (): void => (isPending ? element.current?.showModal() : onClose());
   return (
-    <dialog ref={element} aria-labelledby={id} onClose={onClose}>
+    <dialog ref={element} aria-labelledby={id} onClose={closed}>
       <form class="stack" onSubmit={act}>
         <h2 id={id}>{title}</h2>
         <fieldset class="stack plain" disabled={isSent}>
@@ -46,9 +50,7 @@ export function Dialog(props: DialogProps) {
         </fieldset>
         {error !== null && <ErrorNotice error={error} />}
         <footer>
-          <button type="button" onClick={() => element.current?.close()}>
-            {props.dismiss ?? "Cancel"}
-          </button>
+          <Dismiss change={change} label={props.dismiss} onClick={() => element.current?.close()} />
           <button
             type="submit"
             class={isDangerous ? "danger" : "primary"}

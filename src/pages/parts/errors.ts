@@ -39,3 +39,12 @@ export class FailedChange extends Error {
     this.isOutcomeUnknown = isOutcomeUnknown;
   }
 }
+
+/** Whether a change that failed with this error may have been applied, or may still be. */
+export function isOutcomeUnknown(error: unknown): boolean {
+  if (error instanceof FailedChange) return error.isOutcomeUnknown;
+  if (!(error instanceof Refusal)) return error instanceof NoResponse;
+  // A proxy's own error, such as 504, has no outcome.
+  const { outcome = error.status >= 500 ? "unknown" : "not-applied" } = error.problem;
+  return outcome === "unknown";
+}

@@ -2,7 +2,7 @@
 // ones that change the user or stop nodes come last.
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import type { Browser, BrowserContext, Locator, Page } from "playwright-core";
+import type { Browser, BrowserContext, Locator, Page, Route } from "playwright-core";
 import { Agent, getGlobalDispatcher, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { hashOfToken } from "../../../src/cli/users/tokens.ts";
@@ -276,6 +276,60 @@ describe.skipIf(!needs("chromium") || !needs("openssl"))("the console (TLS, user
       await press("Save");
       await seeValue("new");
       expect(await client.get("lasting", { bucket })).toMatchObject({ expiresAt: undefined });
+    });
+  });
+
+  describe("a write in progress", () => {
+    /** Holds the writes back, as a frozen node does. */
+    async function holdWrites(): Promise<{ readonly held: Route[] } & AsyncDisposable> {
+      const held: Route[] = [];
+      await page.route(WRITES, (route) => void held.push(route));
+      return { held, [Symbol.asyncDispose]: () => page.unroute(WRITES) };
+    }
+
+    const doubleClick = (button: Locator): Promise<void> =>
+      button.evaluate((element: { click: () => void }) => {
+        element.click();
+        element.click();
+      });
+
+    async function expectNoCancel(): Promise<void> {
+      expect(await page.getByRole("button", { name: "Cancel" }).count()).toBe(0);
+    }
+
+    beforeEach(async () => {
+      await client.put("slow", "old", { bucket: "siblings" });
+      await openAs("ada", "keys/siblings/slow");
+    });
+
+    test("is sent once on a double click, and its form never offers to cancel it", async () => {
+      await using writes = await holdWrites();
+      await edit("new");
+      await doubleClick(page.getByRole("button", { name: "Save" }));
+      await see("In progress…");
+      await expectNoCancel();
+      await vi.waitUntil(() => writes.held.length > 0, WAIT);
+      await writes.held[0]?.abort();
+      await page.getByRole("button", { name: "Close" }).waitFor();
+      await expectNoCancel();
+      expect(writes.held).toHaveLength(1);
+      const question = page.waitForEvent("dialog");
+      await follow("Health");
+      expect((await question).message()).toContain("may be applied even if you leave");
+    });
+
+    test("keeps its dialog open, even on Escape", async () => {
+      await using writes = await holdWrites();
+      await press("Delete");
+      await doubleClick(page.getByRole("dialog").getByRole("button", { name: "Delete" }));
+      await see("In progress…");
+      await expectNoCancel();
+      for (let presses = 0; presses < 3; presses++) await page.keyboard.press("Escape");
+      await see("In progress…");
+      await vi.waitUntil(() => writes.held.length > 0, WAIT);
+      await writes.held[0]?.continue();
+      await see("This key has no value.");
+      expect(writes.held).toHaveLength(1);
     });
   });
 

@@ -6,6 +6,7 @@ import { nodes } from "../../node/nodes.ts";
 import { canWrite } from "../../node/user.ts";
 import { BUCKET, hasNoKeys, pathOf, read, store, type Stored } from "./store.ts";
 import { newKeyWriter } from "../../keys/write/start-write.ts";
+import { useChange } from "../../../parts/use-change.ts";
 import { ErrorNotice } from "../../../parts/error-notice.tsx";
 
 /** Invites the user of a new, empty cluster to store a first key. Other clusters never show it. */
@@ -86,13 +87,11 @@ function FirstKey({ onStored }: { onStored: (stored: Stored) => void }) {
   const [key, setKey] = useState("greeting");
   const [value, setValue] = useState("Hello, world");
   const [writer] = useState(newKeyWriter);
-  const { error, isPending, mutate } = useMutation({
-    mutationFn: () => store(writer, { key, value }),
-    onSuccess: onStored,
-  });
+  const change = useChange(() => store(writer, { key, value }).then(onStored));
+  const { error, isPending } = change;
   const send = (event: Event): void => {
     event.preventDefault();
-    mutate();
+    change.send();
   };
   return (
     <form class="stack" onSubmit={send}>

@@ -1,6 +1,7 @@
 import "./siblings.css";
 import { useMemo } from "preact/hooks";
 import type { Conflict, Sibling } from "../../../../client/responses/reading.ts";
+import { InProgress } from "../../../parts/dismiss.tsx";
 import { Notice } from "../../../parts/notice.tsx";
 import type { AboutValue } from "../value/about-value.ts";
 import { DeleteKey } from "../write/delete-key.tsx";
@@ -24,7 +25,7 @@ export function Siblings(props: AboutValue & { readonly conflict: Conflict }) {
   const canMerge = found.every((one) => one?.text !== undefined);
   const write = (content: Content | undefined): void => {
     const address = { bucket: bucket.name, key: keyName, mode: bucket.mode };
-    writing.write({ ...address, seen: conflict, overwritten: conflict, content });
+    writing.send({ ...address, seen: conflict, overwritten: conflict, content });
   };
   return (
     <>
@@ -36,20 +37,21 @@ export function Siblings(props: AboutValue & { readonly conflict: Conflict }) {
             " Keep one or merge them. Either action replaces only the siblings shown here."}
         </p>
       </Notice>
-      <WriteProblem writing={writing} onRetry={() => write(writing.last?.content)} />
+      <WriteProblem writing={writing} onRetry={() => write(writing.input?.content)} />
       {action !== "merge" ? (
         <>
           {canWrite(bucket.name) && (
-            <div class="row">
+            <fieldset class="row plain" disabled={writing.isPending}>
               {canMerge && (
                 <button type="button" class="primary" onClick={() => onAction("merge")}>
                   Merge
                 </button>
               )}
+              {writing.isPending && <InProgress />}
               <button type="button" class="danger end" onClick={() => onAction("delete")}>
                 Delete
               </button>
-            </div>
+            </fieldset>
           )}
           {action === "delete" && (
             <DeleteKey
@@ -77,7 +79,7 @@ export function Siblings(props: AboutValue & { readonly conflict: Conflict }) {
             sibling={sibling}
             isNewest={index === 0}
             lines={found[index]?.text === undefined ? undefined : lines[index]}
-            isBusy={writing.isBusy}
+            isBusy={writing.isPending}
             onKeep={
               action === "merge" || !canWrite(bucket.name)
                 ? undefined

@@ -35,7 +35,7 @@ export function EditText(props: EditTextProps) {
       action={action}
       isChanged={typed !== text.text || contentType !== previousType}
       onSave={(content, overwritten) =>
-        writing.write({ bucket: name, key: keyName, mode, seen, overwritten, content })
+        writing.send({ bucket: name, key: keyName, mode, seen, overwritten, content })
       }
       onCancel={onCancel}
     >

@@ -30,7 +30,7 @@ export function NewKey({ bucket, folder }: { bucket: Bucket; folder: ByteText })
         isReady={!isLong}
         isChanged={isChanged || typed !== (textOf(folder) ?? "")}
         onSave={(content, overwritten) =>
-          writing.write({ bucket: name, key, mode, seen: undefined, overwritten, content })
+          writing.send({ bucket: name, key, mode, seen: undefined, overwritten, content })
         }
         onCancel={() => leaveFor(linkToPane(name, undefined))}
       >

@@ -25,7 +25,7 @@ export function ReplaceValue({ bucket, keyName, seen, onDone, onCancel }: Replac
       action={seen.kind === "absent" ? "Save" : "Replace value"}
       isChanged={isChanged}
       onSave={(content, overwritten) =>
-        writing.write({ bucket: name, key: keyName, mode, seen, overwritten, content })
+        writing.send({ bucket: name, key: keyName, mode, seen, overwritten, content })
       }
       onCancel={onCancel}
     >

@@ -5,7 +5,7 @@ import { REQUEST_TIMEOUT_MS } from "../timeout.ts";
 import { readKey } from "../value/read-key.ts";
 import { Write, type Attempt, type WriteCalls, type WritePlan } from "./write.ts";
 import { KeyWriter } from "./key-writer.ts";
-import { NoResponse, Refusal } from "../../../parts/errors.ts";
+import { isOutcomeUnknown, Refusal } from "../../../parts/errors.ts";
 
 const CALLS: WriteCalls = {
   read: (plan) => readKey(plan),
@@ -45,10 +45,6 @@ export function newWriteId(): string {
 }
 
 export function kindOf(error: unknown): Exclude<Attempt["kind"], "written"> {
-  if (error instanceof NoResponse) return "in-doubt";
-  if (!(error instanceof Refusal)) return "failed";
-  if (error.code === "condition-unmet") return "unmet";
-  // A proxy's own error, such as 504, has no outcome.
-  const { outcome = error.status >= 500 ? "unknown" : "not-applied" } = error.problem;
-  return outcome === "unknown" ? "in-doubt" : "failed";
+  if (error instanceof Refusal && error.code === "condition-unmet") return "unmet";
+  return isOutcomeUnknown(error) ? "in-doubt" : "failed";
 }

@@ -1,21 +1,13 @@
-import { useMutation } from "@tanstack/preact-query";
 import { useState } from "preact/hooks";
 import type { ReadResult } from "../../../../client/responses/reading.ts";
+import { useChange, type Change } from "../../../parts/use-change.ts";
 import type { FormPlan } from "./key-writer.ts";
 import { newKeyWriter } from "./start-write.ts";
 import { WriteConflict } from "./write.ts";
 
-export interface Writing {
-  readonly isBusy: boolean;
-  /** The error of the last attempt, if it failed. */
-  readonly error: Error | null;
+export interface Writing extends Change<FormPlan> {
   /** What the key held when a write last conflicted with another client; undefined: none did. */
   readonly conflicting: ReadResult | undefined;
-  /** The plan of the last attempt. */
-  readonly last: FormPlan | undefined;
-  readonly write: (plan: FormPlan) => void;
-  /** Clears the result of the last attempt. */
-  readonly reset: () => void;
 }
 
 /**
@@ -26,18 +18,17 @@ export interface Writing {
 export function useWrite(onDone: () => void): Writing {
   const [writer] = useState(newKeyWriter);
   const [conflicting, setConflicting] = useState<ReadResult>();
-  const { error, isPending, variables, mutate, reset } = useMutation({
-    mutationFn: (plan: FormPlan) => writer.write(plan),
-    onError: (raised) => raised instanceof WriteConflict && setConflicting(raised.now),
-  });
+  const write = (plan: FormPlan): Promise<void> =>
+    writer.write(plan).catch((error: unknown) => {
+      if (error instanceof WriteConflict) setConflicting(error.now);
+      throw error;
+    });
+  const change = useChange(write, onDone);
   return {
-    isBusy: isPending,
-    error,
+    ...change,
     conflicting,
-    last: variables,
-    write: (plan) => mutate(plan, { onSuccess: onDone }),
     reset: () => {
-      reset();
+      change.reset();
       setConflicting(undefined);
     },
   };

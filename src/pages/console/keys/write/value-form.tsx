@@ -3,6 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { contentsOf, type ReadResult } from "../../../../client/responses/reading.ts";
+import { Dismiss } from "../../../parts/dismiss.tsx";
 import { useUnsaved } from "../../navigation/unsaved.ts";
 import { useNow } from "../use-now.ts";
 import type { Draft } from "./draft.ts";
@@ -39,7 +40,7 @@ interface ValueFormProps {
 export function ValueForm(props: ValueFormProps) {
   const { bucket, seen, draft, writing, action, isReady = true, isChanged } = props;
   const { onSave, onCancel, children } = props;
-  useUnsaved(isChanged);
+  useUnsaved(isChanged, writing);
   const form = useRef<HTMLFormElement>(null);
   // After a conflict, the expiry to keep is that of the other client's value.
   const target = writing.conflicting ?? seen;
@@ -50,7 +51,7 @@ export function ValueForm(props: ValueFormProps) {
   const [chosen, setChosen] = useState<Expiry>();
   const expiry = chosen ?? defaultExpiry(replaced, nowMs);
   const { content, warning } = draft;
-  const canSave = isReady && content !== undefined && !writing.isBusy;
+  const canSave = isReady && content !== undefined && !writing.isPending;
   const save = (now?: ReadResult): void => {
     if (!canSave || form.current?.reportValidity() !== true) return;
     const isEmptied = content.value.length === 0 && replaced.length > 0;
@@ -68,7 +69,7 @@ export function ValueForm(props: ValueFormProps) {
       }}
     >
       {/* Text that is typed during a write would be lost when the form closes. */}
-      <fieldset class="stack plain" disabled={writing.isBusy}>
+      <fieldset class="stack plain" disabled={writing.isPending}>
         {children}
         {warning !== undefined && (
           <p class="small warning" role="status">
@@ -92,9 +93,7 @@ export function ValueForm(props: ValueFormProps) {
         <button type="submit" class="primary" disabled={!canSave}>
           {action}
         </button>
-        <button type="button" onClick={onCancel}>
-          Cancel
-        </button>
+        <Dismiss change={writing} onClick={onCancel} />
       </footer>
     </form>
   );

@@ -17,7 +17,7 @@ interface WriteProblemProps {
 }
 
 export function WriteProblem({ writing, onRetry, onOverwrite }: WriteProblemProps) {
-  const { error, isBusy } = writing;
+  const { error, isPending } = writing;
   if (error === null) return null;
   if (error instanceof WriteConflict) {
     return (
@@ -27,7 +27,7 @@ export function WriteProblem({ writing, onRetry, onOverwrite }: WriteProblemProp
         </p>
         <Present now={error.now} />
         {onOverwrite !== undefined && (
-          <button type="button" disabled={isBusy} onClick={() => onOverwrite(error.now)}>
+          <button type="button" disabled={isPending} onClick={() => onOverwrite(error.now)}>
             Overwrite
           </button>
         )}
@@ -37,7 +37,7 @@ export function WriteProblem({ writing, onRetry, onOverwrite }: WriteProblemProp
   if (error instanceof KeyExists) {
     return (
       <Notice tone="warn">
-        {error.message} <a href={linkToPane(writing.last?.bucket ?? "", error.key)}>Open key</a>
+        {error.message} <a href={linkToPane(writing.input?.bucket ?? "", error.key)}>Open key</a>
       </Notice>
     );
   }
