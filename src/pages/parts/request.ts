@@ -39,7 +39,10 @@ export async function sendRequest(path: string, options: RequestOptions = {}): P
 }
 
 export async function requestJson<T>(path: string, options?: RequestOptions): Promise<T> {
-  const response = await sendRequest(path, options);
+  return jsonOf<T>(await sendRequest(path, options));
+}
+
+export async function jsonOf<T>(response: Response): Promise<T> {
   // The node may stop in the middle of its response.
   return (await response.json().catch(noResponse)) as T;
 }

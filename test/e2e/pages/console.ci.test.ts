@@ -7,6 +7,7 @@ import { Agent, getGlobalDispatcher, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { hashOfToken } from "../../../src/cli/users/tokens.ts";
 import { KvClient } from "../../../src/client/client.ts";
+import { contentsOf } from "../../../src/client/responses/reading.ts";
 import { accessibilityViolations, openBrowser } from "../../support/browser.ts";
 import { needs } from "../../support/needs.ts";
 import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
@@ -265,6 +266,23 @@ describe.skipIf(!needs("chromium") || !needs("openssl"))("the console (TLS, user
       await press("Save");
       await see("Another client has changed this key");
       expect((await client.get("contested", { bucket })).text()).toBe("theirs");
+    });
+
+    test("with its expiry unchanged, although the browser's clock has passed it", async () => {
+      await page.addInitScript("{ const now = Date.now; Date.now = () => now() + 7_200_000; }");
+      await page.reload();
+      for (const bucket of MODES) {
+        await client.put("brief", "old", { bucket, ttlSeconds: 3_600 });
+        const [before] = contentsOf(await client.get("brief", { bucket }));
+        await open(`keys/${bucket}/brief`);
+        await edit("new");
+        await page.getByText(/Unchanged: in \d+ minutes/).waitFor({ state: "attached" });
+        await press("Save");
+        await seeValue("new");
+        const after = await client.get("brief", { bucket });
+        expect(after).toMatchObject({ kind: "value", expiresAt: before?.expiresAt });
+      }
+      await openAs("ada", "keys");
     });
 
     test.each(MODES)("so a permanent key ignores a later default TTL (%s)", async (bucket) => {

@@ -117,11 +117,13 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
 
   it("saves without an expiry if the original value expires during the edit", async () => {
     await otherClient.put("brief", "old", { bucket: "carts", ttlSeconds: 3_600 });
-    await page.clock.install();
     await open("carts/brief");
     await press("Edit");
     await page.getByRole("textbox", { name: "Value" }).fill("mine");
-    await page.clock.fastForward(3_601_000);
+    // The console takes the time from the node.
+    const date = new Date(Date.now() + 3_610_000).toUTCString();
+    const body = await (await fetch(`${nodeUrl}/v1/nodes`)).text();
+    await page.route("**/v1/nodes", (route) => route.fulfill({ body, headers: { date } }));
     await expectText("The previous value has expired.");
     await press("Save");
     await expectValue("mine");

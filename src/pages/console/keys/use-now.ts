@@ -1,24 +1,21 @@
 import { useEffect, useState } from "preact/hooks";
+import { nodeNowMs } from "../node/clock.ts";
 
 const TICK_MS = 5_000;
 
 /**
- * Returns the current time and re-renders periodically, for relative times such as "3 minutes ago".
+ * Returns the node's current time and re-renders periodically, for relative times such as "3 minutes ago".
  *
  * @param deadline an ISO 8601 time at which the component also renders, without waiting for the next tick
  */
 export function useNow(deadline?: string): number {
-  const [now, setNow] = useState(Date.now);
+  const [ticks, setTicks] = useState(0);
+  const nowMs = nodeNowMs();
   useEffect(() => {
-    const timer = setInterval(() => setNow(Date.now()), TICK_MS);
-    return () => clearInterval(timer);
-  }, []);
-  useEffect(() => {
-    if (deadline === undefined || Date.parse(deadline) <= now) return undefined;
-    const leftMs = Date.parse(deadline) - Date.now();
-    const timer = setTimeout(() => setNow(Date.now()), Math.min(TICK_MS, leftMs + 1));
+    const dueMs = deadline === undefined ? 0 : Date.parse(deadline);
+    const delayMs = dueMs > nowMs ? Math.min(TICK_MS, dueMs - nodeNowMs() + 1) : TICK_MS;
+    const timer = setTimeout(() => setTicks(ticks + 1), delayMs);
     return () => clearTimeout(timer);
-  }, [deadline, now]);
-  // Do not return the last tick: a value written since then would appear to be in the future.
-  return Math.max(now, Date.now());
+  }, [deadline, ticks]);
+  return nowMs;
 }

@@ -2,7 +2,8 @@ import { QueryObserver } from "@tanstack/preact-query";
 import { computed, signal } from "@preact/signals";
 import type { ClusterUsage } from "../../../core/usage/cluster-usage.ts";
 import { hasQuotas } from "../../../health/limits/restrictions.ts";
-import { requestJson } from "../../parts/request.ts";
+import { jsonOf, requestJson, sendRequest } from "../../parts/request.ts";
+import { noteNodeClock } from "./clock.ts";
 import { withCommonBuckets, type Nodes } from "./nodes-response.ts";
 import { CONFIG, queryClient, refresh } from "./queries.ts";
 import { newestOf } from "../../../health/progress.ts";
@@ -22,7 +23,9 @@ const observer = new QueryObserver(queryClient, {
   queryKey: ["nodes"],
   queryFn: async ({ signal }) => {
     const options = { signal, timeoutMs: RESPONSE_TIMEOUT_MS };
-    const response = await requestJson<Nodes>("v1/nodes", options);
+    const head = await sendRequest("v1/nodes", options);
+    noteNodeClock(head);
+    const response = await jsonOf<Nodes>(head);
     const own = response.nodes.find(({ node }) => node === response.node)?.status;
     const usage =
       own && hasQuotas(own)

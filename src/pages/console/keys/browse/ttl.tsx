@@ -2,12 +2,13 @@ import { useQuery } from "@tanstack/preact-query";
 import type { RefObject } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { ttlText } from "../../../../health/usage-text.ts";
+import { nodeNowMs } from "../../node/clock.ts";
 import { useNow } from "../use-now.ts";
 import type { KeyAddress } from "../value/read-key.ts";
 import { readPage } from "./listing.ts";
 import { hasPassed } from "../write/expiry/expiry.ts";
 
-/** The delay before the next query if one fails, or if the browser's clock is ahead of the node's. */
+/** The delay before the next query if one fails, or if the node does not yet regard the key as expired. */
 const RETRY_MS = 5_000;
 
 interface TtlProps {
@@ -36,7 +37,7 @@ function DueTtl({ address: { bucket, key }, listed }: TtlProps) {
     // A list can have thousands of rows that expire together.
     enabled: useInViewport(element),
     refetchInterval: ({ state: { data } }) =>
-      (data === undefined || hasPassed(data?.expiresAt, Date.now())) && RETRY_MS,
+      (data === undefined || hasPassed(data?.expiresAt, nodeNowMs())) && RETRY_MS,
   });
   const expiresAt = data === undefined || data === null ? listed : data.expiresAt;
   const now = useNow(expiresAt);

@@ -5,7 +5,6 @@ import { InProgress } from "../../../parts/dismiss.tsx";
 import { Notice } from "../../../parts/notice.tsx";
 import type { AboutValue } from "../value/about-value.ts";
 import { DeleteKey } from "../write/delete-key.tsx";
-import { ttlSecondsOf } from "../write/expiry/expiry.ts";
 import { useWrite } from "../write/use-write.ts";
 import type { Content } from "../write/write.ts";
 import { WriteProblem } from "../write/write-problem.tsx";
@@ -99,7 +98,6 @@ function contentOf({
   expiresAt,
 }: Sibling): Content | undefined {
   if (value === null) return undefined;
-  const ttlSeconds =
-    expiresAt === undefined ? null : ttlSecondsOf({ kind: "keep", at: expiresAt }, Date.now());
-  return { value, contentType, contentEncoding, ttlSeconds };
+  const lifetime = expiresAt === undefined ? { ttlSeconds: null } : { keptExpiry: expiresAt };
+  return { value, contentType, contentEncoding, ...lifetime };
 }

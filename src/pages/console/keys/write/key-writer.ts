@@ -70,6 +70,6 @@ function notSaved(error: unknown): never {
 
 function isSameContent(a: Content | undefined, b: Content | undefined): boolean {
   if (a === undefined || b === undefined) return a === b;
-  const fields = ["contentType", "contentEncoding", "ttlSeconds"] as const;
+  const fields = ["contentType", "contentEncoding", "ttlSeconds", "keptExpiry"] as const;
   return fields.every((name) => a[name] === b[name]) && compareBytes(a.value, b.value) === 0;
 }

@@ -3,14 +3,15 @@ import { sendRequest } from "../../../parts/request.ts";
 import { base64urlOf } from "../names/byte-text.ts";
 import { REQUEST_TIMEOUT_MS } from "../timeout.ts";
 import { readKey } from "../value/read-key.ts";
+import { expiryParameters } from "./expiry/expiry.ts";
 import { Write, type Attempt, type WriteCalls, type WritePlan } from "./write.ts";
 import { KeyWriter } from "./key-writer.ts";
 import { isOutcomeUnknown, Refusal } from "../../../parts/errors.ts";
 
 const CALLS: WriteCalls = {
   read: (plan) => readKey(plan),
-  write: async ({ bucket, key, content }, headers) => {
-    const ttl = content?.ttlSeconds === undefined ? "" : `&ttl=${content.ttlSeconds ?? "none"}`;
+  write: async (plan, headers) => {
+    const { bucket, key, content } = plan;
     const sent = new Headers(headers);
     if (content?.contentType !== undefined) sent.set("Content-Type", content.contentType);
     if (content?.contentEncoding !== undefined) {
@@ -18,7 +19,7 @@ const CALLS: WriteCalls = {
     }
     try {
       const response = await sendRequest(
-        `v1/kv64/${bucket}/${base64urlOf(key)}?timeout=${REQUEST_TIMEOUT_MS}${ttl}`,
+        `v1/kv64/${bucket}/${base64urlOf(key)}?timeout=${REQUEST_TIMEOUT_MS}${expiryParameters(plan)}`,
         {
           method: content === undefined ? "DELETE" : "PUT",
           body: content === undefined ? null : new Uint8Array(content.value),

@@ -12,7 +12,7 @@ import {
   defaultExpiry,
   hasPassed,
   latestExpiry,
-  ttlSecondsOf,
+  lifetimeOf,
   type Expiry,
 } from "./expiry/expiry.ts";
 import type { Writing } from "./use-write.ts";
@@ -57,7 +57,7 @@ export function ValueForm(props: ValueFormProps) {
     const isEmptied = content.value.length === 0 && replaced.length > 0;
     const question = isEmptied ? "The new value is empty (0 bytes)." : warning;
     if (question !== undefined && !confirm(`${question} Save it anyway?`)) return;
-    onSave({ ...content, ttlSeconds: ttlSecondsOf(expiry, Date.now()) }, now);
+    onSave({ ...content, ...lifetimeOf(expiry) }, now);
   };
   return (
     <form

@@ -10,6 +10,8 @@ export interface Content {
   readonly contentEncoding?: string | undefined;
   /** null never expires; undefined uses the bucket's default TTL. */
   readonly ttlSeconds?: number | null | undefined;
+  /** In place of a TTL: the expiry of an earlier value, which this one takes over. */
+  readonly keptExpiry?: string | undefined;
 }
 
 export interface WritePlan {

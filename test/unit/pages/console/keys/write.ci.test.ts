@@ -9,7 +9,7 @@ import { textDraft } from "../../../../../src/pages/console/keys/write/draft.ts"
 import {
   defaultExpiry,
   latestExpiry,
-  ttlSecondsOf,
+  lifetimeOf,
 } from "../../../../../src/pages/console/keys/write/expiry/expiry.ts";
 import { guardOf } from "../../../../../src/pages/console/keys/write/guard.ts";
 import {
@@ -43,12 +43,9 @@ describe("protection against lost updates", () => {
   });
 });
 
-test("the editor converts the chosen expiry to a TTL in seconds, rounded up and at least 1", () => {
-  const now = Date.parse("2026-01-01T00:00:00Z");
-  expect(ttlSecondsOf({ kind: "keep", at: "2026-01-01T00:01:00.5Z" }, now)).toBe(61);
-  expect(ttlSecondsOf({ kind: "keep", at: "2025-01-01T00:00:00Z" }, now)).toBe(1);
-  expect(ttlSecondsOf({ kind: "bucket" }, now)).toBeUndefined();
-  expect(ttlSecondsOf({ kind: "after", count: 2, unit: "hours" }, now)).toBe(7_200);
+test("the editor converts the chosen expiry to a TTL in seconds", () => {
+  expect(lifetimeOf({ kind: "bucket" })).toEqual({});
+  expect(lifetimeOf({ kind: "after", count: 2, unit: "hours" })).toEqual({ ttlSeconds: 7_200 });
 });
 
 test("the editor keeps a value's expiry by default, unless it has passed", () => {

@@ -1,7 +1,7 @@
 import { useMemo, useState } from "preact/hooks";
 import { Dialog } from "../../../../parts/dialog.tsx";
 import { ExpiryFields } from "./expiry-fields.tsx";
-import { ttlSecondsOf, type Expiry } from "./expiry.ts";
+import { lifetimeOf, type Expiry } from "./expiry.ts";
 import { KeyUpdate, type UpdateDialogProps } from "../key-update.ts";
 import { startWrite } from "../start-write.ts";
 
@@ -12,7 +12,7 @@ export function ExpiryDialog({ bucket, keyName, seen, onDone, onClose }: UpdateD
   const isTouch = mode === "strong";
   // Reuse the write id, so that a second click is an idempotent retry.
   const write = useMemo(() => {
-    const ttlSeconds = ttlSecondsOf(expiry, Date.now());
+    const { ttlSeconds } = lifetimeOf(expiry);
     const address = { bucket: name, key: keyName };
     if (!isTouch) return startWrite({ ...address, mode, seen, content: { ...seen, ttlSeconds } });
     const query = `ttl=${(expiry.kind === "bucket" ? bucketTtl : ttlSeconds) ?? "none"}`;

@@ -1,3 +1,6 @@
+import { TTL_SECONDS_MAX } from "../../../../../core/version/version.ts";
+import type { Content, WritePlan } from "../write.ts";
+
 /** When a value that is written will expire. */
 export type Expiry =
   | { readonly kind: "keep"; readonly at: string }
@@ -30,17 +33,26 @@ export function defaultExpiry(replaced: Parameters<typeof latestExpiry>[0], nowM
   return at === undefined ? { kind: "never" } : { kind: "keep", at };
 }
 
-/** The TTL to send with the write; null for none, and undefined for the bucket's default. */
-export function ttlSecondsOf(expiry: Expiry, nowMs: number): number | null | undefined {
+export function lifetimeOf(expiry: Expiry): Pick<Content, "ttlSeconds" | "keptExpiry"> {
   switch (expiry.kind) {
     case "keep":
-      // Forms offer this only while the time is ahead, but it may pass just before the click.
-      return Math.max(1, Math.ceil((Date.parse(expiry.at) - nowMs) / 1_000));
+      return { keptExpiry: expiry.at };
     case "bucket":
-      return undefined;
+      return {};
     case "never":
-      return null;
+      return { ttlSeconds: null };
     case "after":
-      return expiry.count * UNIT_SECONDS[expiry.unit];
+      return { ttlSeconds: expiry.count * UNIT_SECONDS[expiry.unit] };
   }
+}
+
+/** The query parameters that set a write's expiry, each with its `&`. None depends on the browser's clock. */
+export function expiryParameters({ content, mode, seen }: WritePlan): string {
+  const { keptExpiry, ttlSeconds } = content ?? {};
+  if (keptExpiry === undefined)
+    return ttlSeconds === undefined ? "" : `&ttl=${ttlSeconds ?? "none"}`;
+  // This also keeps a lease, which no wall clock may end.
+  if (mode === "strong" && seen.kind === "value" && seen.expiresAt === keptExpiry)
+    return "&keepTtl";
+  return `&ttl=${TTL_SECONDS_MAX}&expiresBy=${Date.parse(keptExpiry)}`;
 }
