@@ -110,6 +110,25 @@ describe.skipIf(!needs("chromium"))("the playground", () => {
     expect(await result()).toContain("Read repair updated n3 before the read returned");
   });
 
+  test("keeps a scenario's guide across a reload, and shows that R = 1 repairs nothing", async () => {
+    const reload = async (): Promise<void> => {
+      const guide = page.getByRole("region", { name: "Guide" });
+      const before = await guide.innerText();
+      await page.reload();
+      await page.getByLabel("Speed").selectOption("16×");
+      await idle();
+      expect(await guide.innerText()).toBe(before);
+    };
+    await play("Read repair", "Start", "Next", "Next");
+    await reload();
+    await play("Next", "Next", "Next");
+    expect(await result()).toMatch(/^Up to date/);
+    await play("Replay with R = 1");
+    await reload();
+    expect(await result()).toMatch(/^Stale read/);
+    expect(await log()).not.toContain("Read repair");
+  });
+
   test("does not count the replicas of a write while they change", async () => {
     await play("A stale read", "Start");
     expect(await page.getByRole("button", { name: "stores A" }).count()).toBe(3);

@@ -1,16 +1,13 @@
 // A story is a guided scenario of the playground. Its contrast is the same scenario with one setting changed.
 import { expect, test } from "vitest";
-import type { Settings } from "../../../../src/pages/playground/model/cluster/settings.ts";
 import type { Run } from "../../../../src/pages/playground/model/run/run.ts";
+import { Script } from "../../../../src/pages/playground/model/run/script.ts";
 import { STORIES } from "../../../../src/pages/playground/model/stories/stories.ts";
 import { isOver, type Story } from "../../../../src/pages/playground/model/stories/story.ts";
 import { lastVerdict, open } from "./play.ts";
 
-async function playStory(
-  { chapters, settings }: Story,
-  change: Partial<Settings> = {},
-): Promise<Run> {
-  const run = await open({ ...settings, ...change });
+async function playStory({ chapters, settings }: Story): Promise<Run> {
+  const run = await open(settings);
   for (const chapter of chapters) {
     const begunMs = run.nowMs;
     for (const step of chapter.steps) await run.take(step);
@@ -19,14 +16,18 @@ async function playStory(
   return run;
 }
 
-test.each(STORIES)("the playground scenario $title ends with the result $ends", async (story) => {
-  expect(lastVerdict(await playStory(story))?.kind).toBe(story.ends);
-});
-
 test.each(STORIES)(
-  "the playground scenario $title ends with the result $contrast.ends when rerun with the option $contrast.label",
+  "the playground scenario $title ends with $ends, and its replay with $contrast.label with $contrast.ends",
   async (story) => {
-    const { ends, settings } = story.contrast;
-    expect(lastVerdict(await playStory(story, settings))?.kind).toBe(ends);
+    const played = await playStory(story);
+    expect(lastVerdict(played)?.kind).toBe(story.ends);
+    const run = await open({ ...story.settings, ...story.contrast.settings });
+    const script = new Script(played.steps, { isExact: false });
+    while (!script.isOver || run.isBusy) {
+      const step = script.next(run);
+      await (step === undefined ? run.advance(1) : run.take(step));
+    }
+    expect(lastVerdict(run)?.kind).toBe(story.contrast.ends);
+    expect(story.contrast.ends).not.toBe(story.ends);
   },
 );

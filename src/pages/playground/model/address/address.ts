@@ -16,7 +16,15 @@ export interface Recording {
   readonly untilMs: number;
   /** The checksum of the recorded run's log. */
   readonly sum: string;
+  /** undefined if the run belongs to no scenario. */
+  readonly guide?: GuidePosition | undefined;
 }
+
+/** How far a scenario has been played: to the chapter that began at `begunMs`, or to the replay with its contrast. */
+export type GuidePosition = { readonly story: Story } & (
+  | { readonly kind: "story"; readonly begun: number; readonly begunMs: number }
+  | { readonly kind: "contrast" }
+);
 
 export type Address =
   | { readonly kind: "nothing" }
@@ -29,12 +37,18 @@ export function addressOfStory({ id }: Story): string {
   return `#story=${id}`;
 }
 
-export function addressOf({ cluster, log, nowMs, steps }: Run): string {
+export function addressOf({ cluster, log, nowMs, steps }: Run, guide?: GuidePosition): string {
   const { habit, mode, n, nodes, r, seed, w } = cluster.settings;
   const texts = steps.map(({ atMs, step }) => `${atMs}.${textOfStep(step)}`);
   const fields = { v: VERSION, nodes, n, r, w, mode, habit, seed, steps: texts.join("_") };
-  const all = Object.entries({ ...fields, until: nowMs, sum: log.sum });
+  const all = Object.entries({ ...fields, until: nowMs, sum: log.sum, ...fieldsOf(guide) });
   return `#${all.map(([name, value]) => `${name}=${value}`).join("&")}`;
+}
+
+function fieldsOf(guide: GuidePosition | undefined): Readonly<Record<string, string>> {
+  if (guide === undefined) return {};
+  const chapter = guide.kind === "contrast" ? guide.kind : `${guide.begun}.${guide.begunMs}`;
+  return { guide: guide.story.id, chapter };
 }
 
 /** @param hash the URL fragment, with or without `#` */
@@ -77,7 +91,19 @@ function recordingIn(fields: URLSearchParams): Recording | undefined {
   const moments = [...steps.map(({ atMs }) => atMs), untilMs];
   const isInOrder = moments.every((atMs, i) => i === 0 || atMs >= (moments[i - 1] ?? 0));
   const isComplete = steps.length === texts.length && steps.length <= STEPS_MAX;
-  return isInOrder && isComplete && sum !== null ? { settings, steps, untilMs, sum } : undefined;
+  if (!isInOrder || !isComplete || sum === null) return undefined;
+  return { settings, steps, untilMs, sum, guide: guideIn(fields, untilMs) };
+}
+
+/** @returns undefined also if the position is invalid, because the run can be shown without it */
+function guideIn(fields: URLSearchParams, untilMs: number): GuidePosition | undefined {
+  const story = STORIES.find(({ id }) => id === fields.get("guide"));
+  const chapter = fields.get("chapter") ?? "";
+  if (story === undefined) return undefined;
+  if (chapter === "contrast") return { kind: chapter, story };
+  const [begun = 0, begunMs = Infinity] = chapter.split(".").map(integerIn);
+  const isValid = begun >= 1 && begun <= story.chapters.length && begunMs <= untilMs;
+  return isValid ? { kind: "story", story, begun, begunMs } : undefined;
 }
 
 function settingsIn(fields: URLSearchParams): Settings | undefined {

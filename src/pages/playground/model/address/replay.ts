@@ -10,14 +10,20 @@ export interface Replayed {
 
 /** Replays a recording at full speed, up to its end time. */
 export async function replay(
-  { settings, steps, sum, untilMs }: Recording,
+  { guide, settings, steps, sum, untilMs }: Recording,
   drain: Drain,
 ): Promise<Replayed> {
   const run = await Run.open(settings, drain);
+  // A scenario is replayed with other settings later, so its run must note when each step was completed.
+  const strideMs = guide === undefined ? Infinity : 1;
+  const advanceTo = async (atMs: number): Promise<void> => {
+    do await run.advance(Math.min(strideMs, atMs - run.nowMs));
+    while (run.nowMs < atMs);
+  };
   for (const { atMs, step } of steps) {
-    await run.advance(atMs - run.nowMs);
+    await advanceTo(atMs);
     await run.take(step);
   }
-  await run.advance(untilMs - run.nowMs);
+  await advanceTo(untilMs);
   return { run, isSame: run.log.sum === sum };
 }

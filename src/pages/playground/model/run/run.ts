@@ -32,6 +32,8 @@ export class Run {
   readonly #history: History;
   #sizes: Sizes;
   #busyUntilMs = 0;
+  /** When the run first became idle after the last step. */
+  #settledAtMs: number | undefined = 0;
   /** An unexpected error from a client operation, which indicates a bug. */
   #bug: unknown;
 
@@ -97,10 +99,16 @@ export class Run {
     return this.isBusy ? undefined : this.nowMs - this.#busyUntilMs;
   }
 
+  /** How long ago the last step was completed, even if background repair has run since; undefined if the run is busy. */
+  get waitedMs(): number | undefined {
+    return this.isBusy ? undefined : this.nowMs - (this.#settledAtMs ?? this.nowMs);
+  }
+
   /** Takes a step now. Does nothing once the run is full. */
   async take(step: Step): Promise<void> {
     if (this.isFull) return;
-    this.steps.push({ atMs: this.nowMs, step, idleMs: this.idleMs });
+    this.steps.push({ atMs: this.nowMs, step, waitedMs: this.waitedMs });
+    this.#settledAtMs = undefined;
     this.log.trace(this.nowMs, JSON.stringify(step));
     const text = this.#do(step);
     if (text !== undefined) this.log.note(this.nowMs, text);
@@ -115,6 +123,7 @@ export class Run {
   async advance(ms: number): Promise<void> {
     await this.cluster.time.advance(Math.min(ms, Math.max(0, RUN_MS_MAX - this.nowMs)));
     if (this.isBusy) this.#busyUntilMs = this.nowMs;
+    else this.#settledAtMs ??= this.nowMs;
     if (this.#bug !== undefined) throw this.#bug;
   }
 

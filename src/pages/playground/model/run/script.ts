@@ -9,7 +9,7 @@ export class Script {
   /**
    * @param isExact true takes each step at its original time, which reproduces a run with the same settings. With
    * false, a step that was taken while idle waits until the run is idle again, however long that takes with other
-   * settings.
+   * settings, and then as long as the user did.
    */
   constructor(steps: readonly Taken[], { isExact }: { readonly isExact: boolean }) {
     this.#steps = steps;
@@ -27,9 +27,9 @@ export class Script {
     return next.step;
   }
 
-  #isDue({ atMs, idleMs }: Taken, run: Run): boolean {
+  #isDue({ atMs, waitedMs }: Taken, run: Run): boolean {
     if (this.#isExact) return run.nowMs >= atMs;
-    if (idleMs !== undefined) return run.idleMs !== undefined && run.idleMs >= idleMs;
+    if (waitedMs !== undefined) return run.waitedMs !== undefined && run.waitedMs >= waitedMs;
     const beforeMs = this.#steps[this.#taken - 1]?.atMs ?? 0;
     return run.nowMs - (run.steps.at(-1)?.atMs ?? 0) >= atMs - beforeMs;
   }

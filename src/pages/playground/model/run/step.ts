@@ -18,8 +18,8 @@ export type LinkAction = "cut" | "join";
 export interface Taken {
   readonly atMs: number;
   readonly step: Step;
-  /** How long the run had been idle; undefined if it was busy. */
-  readonly idleMs?: number | undefined;
+  /** How long the user waited after the previous step was completed; undefined if the run was busy. */
+  readonly waitedMs?: number | undefined;
 }
 
 export const NODE_ACTIONS: readonly NodeAction[] = ["pause", "resume", "kill", "start", "break"];

@@ -94,10 +94,11 @@ const repair: Story = {
         "A client reads through n2. The read finds both values, and sends B to n3 before it returns.",
       steps: [read(2)],
     },
+    { sentence: "A client reads through n3, whose own replica now has B.", steps: [read(3)] },
   ],
   ends: "fresh",
   // A read of one replica compares nothing, so it repairs nothing.
-  contrast: { label: "R = 1", settings: { r: 1 }, ends: "fresh" },
+  contrast: { label: "R = 1", settings: { r: 1 }, ends: "stale-read" },
 };
 
 const carts: Story = {

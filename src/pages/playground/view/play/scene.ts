@@ -1,3 +1,4 @@
+import type { GuidePosition, Recording } from "../../model/address/address.ts";
 import type { Run } from "../../model/run/run.ts";
 import { isOver, type Story } from "../../model/stories/story.ts";
 
@@ -37,4 +38,18 @@ export function isIdle(scene: Scene, run: Run): boolean {
 
 export function isLastChapter({ begun, story }: StoryScene): boolean {
   return begun >= story.chapters.length;
+}
+
+/** What a link must hold to restore the scene's guide. */
+export function guideOf(scene: Scene): GuidePosition | undefined {
+  if (scene.kind === "story") return scene;
+  if (scene.kind !== "variation" || scene.story?.contrast.label !== scene.change) return undefined;
+  return { kind: "contrast", story: scene.story };
+}
+
+export function sceneOf({ guide, steps, untilMs }: Recording): Scene {
+  if (guide?.kind === "story") return { ...guide, isAuto: false };
+  if (guide !== undefined)
+    return { kind: "variation", change: guide.story.contrast.label, story: guide.story };
+  return steps.length === 0 ? { kind: "free" } : { kind: "recording", untilMs };
 }

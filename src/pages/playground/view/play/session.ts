@@ -14,7 +14,7 @@ import type { Step } from "../../model/run/step.ts";
 import { STORIES } from "../../model/stories/stories.ts";
 import type { Story } from "../../model/stories/story.ts";
 import { Player } from "./player.ts";
-import { isLastChapter, isIdle, type Scene } from "./scene.ts";
+import { guideOf, isLastChapter, isIdle, sceneOf, type Scene } from "./scene.ts";
 
 /** The pause between chapters during autoplay. */
 const READING_MS = 1_800;
@@ -119,7 +119,7 @@ export class Session {
     const { run } = this.player;
     // A scenario that has not begun keeps its own address.
     if (run !== undefined && (run.steps.length > 0 || this.scene.value.kind !== "story"))
-      history.replaceState(null, "", addressOf(run));
+      history.replaceState(null, "", addressOf(run, guideOf(this.scene.value)));
     return location.href;
   }
 
@@ -150,20 +150,17 @@ export class Session {
   }
 
   async #replay(recording: Recording): Promise<void> {
-    const { settings, steps, untilMs } = recording;
+    const { settings } = recording;
     this.#chosen = settings;
     this.settings.value = settings;
-    await this.#show(
-      steps.length === 0 ? { kind: "free" } : { kind: "recording", untilMs },
-      async () => {
-        const { isSame, run } = await replay(recording, drain);
-        if (!isSame) {
-          this.trouble.value =
-            "This link was created by another version of Quorate, so the same steps gave a different result here.";
-        }
-        return { run };
-      },
-    );
+    await this.#show(sceneOf(recording), async () => {
+      const { isSame, run } = await replay(recording, drain);
+      if (!isSame) {
+        this.trouble.value =
+          "This link was created by another version of Quorate, so the same steps gave a different result here.";
+      }
+      return { run };
+    });
   }
 
   /** @returns false if another run was requested in the meantime, or this one failed to open */
@@ -198,7 +195,7 @@ export class Session {
     const { value: scene } = this.scene;
     // Pause, so that messages in flight at the end of the recording stay where they were.
     if (scene.kind === "recording" && run.isBusy) this.player.pause();
-    if (run.steps.length > 0) history.replaceState(null, "", addressOf(run));
+    if (run.steps.length > 0) history.replaceState(null, "", addressOf(run, guideOf(scene)));
     if (this.#wanted > 0) return this.#begin();
     if (scene.kind !== "story" || !scene.isAuto || scene.begun === 0 || isLastChapter(scene))
       return;
