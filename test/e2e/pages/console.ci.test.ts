@@ -171,6 +171,42 @@ describe.skipIf(!needs("chromium") || !needs("openssl"))("the console (TLS, user
       await page.setViewportSize({ width: 1280, height: 720 });
     });
 
+    test("returns to its row and its page after a reload and Back, and leaves an emptied page", async () => {
+      const bucket = "long";
+      await client.admin.putBucket(bucket, {});
+      const keys = Array.from({ length: 5_001 }, (_, at) => `k${1_000 + at}`);
+      await Promise.all(keys.map((key) => client.put(key, "v", { bucket })));
+      const scrollToEnd = async (shown: string): Promise<void> => {
+        await see(`${shown} shown`);
+        await page.locator(".list").evaluate((list) => list.scrollTo(0, list.scrollHeight));
+      };
+      const key = page.getByTitle("k2500");
+      const isInView = async (): Promise<boolean> => {
+        const { y = -1 } = (await key.boundingBox()) ?? {};
+        return y > 0 && y < 720;
+      };
+      await open(`keys/${bucket}/`);
+      await scrollToEnd("1,000");
+      await key.click();
+      await seeValue("v");
+      await page.reload();
+      await expect.poll(isInView, WAIT).toBe(true);
+      await follow("Health");
+      await see("Clients can");
+      await page.goBack();
+      await expect.poll(isInView, WAIT).toBe(true);
+      for (const shown of ["2,000", "3,000", "4,000"]) await scrollToEnd(shown);
+      await page.getByText("Next page").click();
+      await see("5,001 to 5,001 shown");
+      await page.reload();
+      await follow("k6000");
+      await press("Delete");
+      await press("Delete", page.getByRole("dialog"));
+      await see("There are no further keys.");
+      await press("Previous page");
+      await row("k1000").waitFor();
+    });
+
     test("shows a merge of siblings", async () => {
       const bucket = "siblings";
       const { context } = await client.get("cart", { bucket });

@@ -25,11 +25,18 @@ interface RowsProps extends ListProps {
 }
 
 export function Rows({ bucket, place, listed, nothing, isEndless = false }: RowsProps) {
-  const { pages, rowCount, hasMore, error } = listed;
+  const { pages, rowCount, rowsBefore, hasMore, error, previous, element } = listed;
   return (
     <>
-      {pages.length > 0 && rowCount === 0 && !hasMore && <p class="nothing soft">{nothing}</p>}
-      <ul class="rows" onKeyDown={moveByArrows}>
+      {rowsBefore > 0 && (
+        <button type="button" class="previous" onClick={previous}>
+          Previous page
+        </button>
+      )}
+      {pages.length > 0 && rowCount === 0 && !hasMore && (
+        <p class="nothing soft">{rowsBefore > 0 ? "There are no further keys." : nothing}</p>
+      )}
+      <ul ref={element} class="rows" onKeyDown={moveByArrows}>
         {pages.map(({ rows }, index) => (
           <Group key={index} bucket={bucket} place={place} rows={rows} />
         ))}
