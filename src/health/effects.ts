@@ -40,9 +40,13 @@ export function servesAll(statuses: readonly ClusterStatus[]): boolean {
   );
 }
 
-function isCoordinating({ clockProblem, cutOff, state }: ClusterStatus): boolean {
-  const isInService = state !== "starting" && state !== "draining";
-  return isInService && clockProblem === null && cutOff === null;
+function isCoordinating(status: ClusterStatus): boolean {
+  return takesRequests(status) && status.cutOff === null;
+}
+
+/** An isolated node does, although it is not ready: it serves the buckets for which its own replica is enough. */
+export function takesRequests({ clockProblem, state }: ClusterStatus): boolean {
+  return state !== "starting" && state !== "draining" && state !== "left" && clockProblem === null;
 }
 
 /** In a network partition, members disagree on who is down. The view of the node that reaches the most members is used. */

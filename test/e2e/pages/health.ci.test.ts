@@ -86,12 +86,19 @@ describe.skipIf(!needs("chromium"))("the console's home page on a new cluster", 
           body: "v",
         })
       ).ok;
+    const body = JSON.stringify({ r: 1, w: 1 });
+    await fetch(`${dev.url(2)}/v1/buckets/loose?timeout=30000`, { method: "PUT", body });
     await press("Isolate n3");
     await expectText("partitioned: n1 n2 | n3");
     await expectText("n3 is partitioned from n1");
     expect(await writeThroughN3(500)).toBe(false);
     await page.goto(dev.url(2));
     await expectHeadline("n3 is cut off");
+    await expectText("n3 is isolated from the other members");
+    await expectText("Through n3, clients can read and write only some keys.");
+    expect(await page.locator(".clients tbody th").allInnerTexts()).toEqual(["default"]);
+    const loose = `${dev.url(2)}/v1/kv/loose/side?timeout=30000`;
+    expect((await fetch(loose, { method: "PUT", body: "v" })).ok).toBe(true);
     await page.locator(".headline").getByRole("link", { name: "n1" }).click();
     await expectText("These figures leave out n3");
     await press("Heal the network");

@@ -1,4 +1,6 @@
 import { computed } from "@preact/signals";
+import { takesRequests } from "../../../../health/effects.ts";
+import type { NodeReport } from "../../node/nodes-response.ts";
 import { nodes, nodesError, quotaUsage } from "../../node/nodes.ts";
 import { abilitiesOf } from "./abilities.ts";
 import { healthOf, verdictOf, type Verdict } from "./verdict.ts";
@@ -12,7 +14,7 @@ export const abilities = computed(
     health.value &&
     abilitiesOf(
       health.value.effects,
-      nodes.value?.nodes.some(({ state }) => state === "ready") === true,
+      nodes.value?.nodes.some(isServing) === true,
       health.value.restrictions,
     ),
 );
@@ -26,3 +28,7 @@ export const verdict = computed<Verdict | undefined>(() => {
   if (isStale.value) return { tone: "bad", text: "Status unknown" };
   return health.value && verdictOf(health.value, abilities.value);
 });
+
+function isServing({ state, status }: NodeReport): boolean {
+  return state === "ready" || (status !== null && status.cutOff !== null && takesRequests(status));
+}
