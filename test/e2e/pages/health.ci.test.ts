@@ -117,6 +117,15 @@ describe.skipIf(!needs("chromium"))("the console's home page on a new cluster", 
     expect(page.url()).toContain(dev.url(1));
   });
 
+  test("does not call a removed member unreachable, although kv dev still runs it", async () => {
+    const json = (await (await fetch(`${dev.url(1)}/v1/nodes`)).json()) as { dev: unknown[] };
+    json.dev.push({ node: "n4", url: "", state: "running" });
+    await page.route("**/v1/nodes", (route) => route.fulfill({ json }));
+    const state = page.locator(".node", { hasText: "n4" }).locator(".state");
+    expect(await state.innerText()).toBe("Not a member");
+    await page.unroute("**/v1/nodes");
+  });
+
   test("reports a bucket that has reached its quota", async () => {
     const body = JSON.stringify({ quotaBytes: 1 });
     await fetch(`${dev.url(1)}/v1/buckets/default`, { method: "PUT", body });

@@ -27,12 +27,19 @@ export function isStopped(id: string, dev: Nodes["dev"] | undefined): boolean {
   return dev?.some(({ node, state }) => node === devNameOf(id) && state !== "running") === true;
 }
 
+/** Whether `kv dev` runs the node as a member, named n1, n2 and so on, but the cluster has removed or not yet added it. */
+export function isOutsider(id: string, { nodes }: Partial<Nodes>): boolean {
+  return /^n\d+$/.test(id) && nodes?.every(({ node }) => node !== id) === true;
+}
+
 /** @param dev the state of the node's process in `kv dev` */
 export function nodeStateOf(
   { node, state, status }: NodeReport,
   dev?: DevNodeView,
   response: Partial<Nodes> = {},
 ): NodeState {
+  if (dev !== undefined && isOutsider(node, response))
+    return { word: "Not a member", tone: "quiet" };
   if (dev?.state === "paused") return { word: "Paused", tone: "bad" };
   if (isPartitioned(node, response)) return { word: "Partitioned", tone: "bad" };
   // Only `kv dev` knows that a process has ended. Any other node may be running behind a network partition.

@@ -19,7 +19,8 @@ export interface NodeWithProcess {
 }
 
 /**
- * Pairs each node with its `kv dev` process, and adds stopped coordinator-only nodes, which the members no longer list.
+ * Pairs each node with its `kv dev` process, and adds those that the members no longer list: removed members, and
+ * stopped coordinator-only nodes.
  */
 export function withProcesses({
   dev,
