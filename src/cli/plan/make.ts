@@ -111,8 +111,9 @@ export async function warnOfLowerN(
 ): Promise<void> {
   if (plan === null || !plan.holdings.some(({ n, nextN }) => nextN < n)) return;
   const { buckets } = await client.admin.buckets(options);
-  for (const { name, lost } of weakenedBuckets(plan, buckets)) {
-    await output.warn(`this weakens bucket '${name}'. ${lost.join(" ")}`);
+  for (const { name, lost, isAvailabilityOnly } of weakenedBuckets(plan, buckets)) {
+    const effect = isAvailabilityOnly ? "lowers the availability of" : "weakens";
+    await output.warn(`this ${effect} bucket '${name}'. ${lost.join(" ")}`);
   }
 }
 

@@ -10,9 +10,15 @@ interface Guarantees {
   readonly changes?: string;
 }
 
-export interface WeakenedBucket {
-  readonly name: string;
+export interface Losses {
+  /** One sentence each. */
   readonly lost: readonly string[];
+  /** Whether durability and consistency are at least as strong as before, as when R or W is raised. */
+  readonly isAvailabilityOnly: boolean;
+}
+
+export interface WeakenedBucket extends Losses {
+  readonly name: string;
 }
 
 export function weakenedBuckets(
@@ -22,21 +28,17 @@ export function weakenedBuckets(
   const planned = new Map(Object.entries(sizes));
   return buckets.flatMap((bucket) => {
     const after = planned.get(bucket.name);
-    const lost = after === undefined ? [] : lostGuarantees(bucket, after, to.length);
-    return lost.length === 0 ? [] : [{ name: bucket.name, lost }];
+    const losses = lostGuarantees(bucket, after ?? bucket, to.length);
+    return losses.lost.length === 0 ? [] : [{ name: bucket.name, ...losses }];
   });
 }
 
 /**
- * What a bucket no longer guarantees after a change, one sentence each.
+ * What a bucket no longer guarantees after a change.
  *
  * @param members of the cluster after the change
  */
-export function lostGuarantees(
-  before: Guarantees,
-  after: Guarantees,
-  members: number,
-): readonly string[] {
+export function lostGuarantees(before: Guarantees, after: Guarantees, members: number): Losses {
   const share = after.n >= members ? "all" : `about ${Math.round((100 * after.n) / members)}%`;
   const lost: string[] = [];
   if (after.n < before.n) {
@@ -69,7 +71,7 @@ export function lostGuarantees(
   if (before.changes === "on" && after.changes === "off") {
     lost.push("The change feed stops, and its subscribers have to start from a new snapshot.");
   }
-  return lost;
+  return { lost, isAvailabilityOnly: tolerated < toleratedBefore && lost.length === 1 };
 }
 
 /** How many replicas of a key may be down while both reads and writes succeed. */

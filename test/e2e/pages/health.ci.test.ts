@@ -132,4 +132,16 @@ describe.skipIf(!needs("chromium"))("the console's home page on a new cluster", 
     await expectText("Bucket 'default' is full");
     await expectText("except that bucket 'default' has reached its quota");
   });
+
+  test("says that raising R=W=1 to 2 costs availability, and that async weakens the guarantees", async () => {
+    await page.goto(`${dev.url(1)}/#/cluster/buckets/loose`);
+    await press("Edit…");
+    const property = (name: string) =>
+      page.locator("label", { has: page.getByText(name, { exact: true }) });
+    for (const name of ["r", "w"]) await property(name).getByRole("textbox").fill("2");
+    await expectText("This lowers the availability of bucket 'loose'.");
+    await page.getByText("Advanced properties").click();
+    await property("durability").getByRole("combobox").selectOption("async");
+    await expectText("This weakens the guarantees of bucket 'loose'.");
+  });
 });

@@ -39,10 +39,11 @@ export function BucketForm({
   const defaults =
     typeof outcome === "string" ? outcomeOf({ mode } as BucketSettings, members, bucket) : outcome;
   useUnsaved(name !== (bucket?.name ?? "") || Object.keys(typed).length > 1);
-  const lost =
+  const losses =
     bucket === undefined || typeof outcome === "string"
-      ? []
+      ? { lost: [], isAvailabilityOnly: false }
       : lostGuarantees(bucket, outcome, members);
+  const { lost } = losses;
   const fields = NAMES.filter((each) => hasProperty(mode, each));
   const field = (each: PropertyName) => (
     <Property
@@ -92,7 +93,7 @@ export function BucketForm({
           </p>
         )}
       </div>
-      <GuaranteeWarning name={name} lost={lost} />
+      <GuaranteeWarning name={name} {...losses} />
       <Outcome outcome={outcome} />
     </Dialog>
   );

@@ -66,7 +66,8 @@ describe("the bucket form", () => {
 
 describe("editing a bucket with N=3 R=2 W=2 on 3 members", () => {
   const warningsFor = (overrides: Parameters<typeof newBucket>[0]): readonly string[] =>
-    lostGuarantees(bucket("b", { changes: "on" }), bucket("b", { changes: "on", ...overrides }), 3);
+    lostGuarantees(bucket("b", { changes: "on" }), bucket("b", { changes: "on", ...overrides }), 3)
+      .lost;
 
   test.each([
     [{ n: 1 }, "One lost disk permanently loses about 33% of the keys."],
