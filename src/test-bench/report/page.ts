@@ -110,7 +110,8 @@ function violations(finding: Finding, report: Report): string {
     return `${heading}${paragraph(report.untimed === true ? sentence : inSeconds(sentence))}${evidence(violation, report)}`;
   });
   const total = violationCount(finding);
-  const listed = found.length === total ? `all ${total}` : `the first ${found.length}`;
+  const isExact = countText(total) === String(total);
+  const listed = isExact && found.length === total ? `all ${total}` : `the first ${found.length}`;
   const account = `${countText(total)} found. ${whenText(finding, report)}${shown.length} are drawn below, and the JSON results list ${listed}.`;
   const more = total > shown.length ? [paragraph(account)] : [];
   const title = meaningOf(checker).replace(/^./, (first) => first.toUpperCase());

@@ -56,6 +56,13 @@ describe.skipIf(!needs("chromium"))("the HTML report of kv test run", () => {
     expect(await evidence.first().innerText()).toContain(HTML_INJECTION);
   });
 
+  test("does not claim to list all violations if there may be more", async () => {
+    const reads = Array.from({ length: 20 }, (_, at) => get(undefined, 3 + 2 * at, 4 + 2 * at));
+    const { page } = await open({ operations: [put("a", 1, 2), ...reads] });
+    const account = await page.locator("#regular + p").innerText();
+    expect(account).toMatch(/^20 or more found.* list the first 20/);
+  });
+
   test.each([1, 2])(
     "accounts for each of 83 stale reads, and draws none as a success (R=W=%i)",
     async (size) => {
