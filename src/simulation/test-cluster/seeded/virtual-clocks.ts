@@ -44,13 +44,8 @@ export function virtualClocks(): Replacement[] {
         return [Number(since / NS_PER_SECOND), Number(since % NS_PER_SECOND)];
       },
     }),
-    ...replacements(Temporal.Now, {
-      instant: (run) => Temporal.Instant.fromEpochMilliseconds(run.wallMs()),
-      zonedDateTimeISO: zonedOf,
-      plainDateTimeISO: (run, zone: [string?]) => zonedOf(run, zone).toPlainDateTime(),
-      plainDateISO: (run, zone: [string?]) => zonedOf(run, zone).toPlainDate(),
-      plainTimeISO: (run, zone: [string?]) => zonedOf(run, zone).toPlainTime(),
-    }),
+    // Temporal is a build option of Node.js.
+    ...(typeof Temporal === "undefined" ? [] : virtualTemporal()),
   ];
 }
 
@@ -70,6 +65,16 @@ export function virtualClockGetters(): Getter[] {
           format(date),
     },
   ];
+}
+
+function virtualTemporal(): Replacement[] {
+  return replacements(Temporal.Now, {
+    instant: (run) => Temporal.Instant.fromEpochMilliseconds(run.wallMs()),
+    zonedDateTimeISO: zonedOf,
+    plainDateTimeISO: (run, zone: [string?]) => zonedOf(run, zone).toPlainDateTime(),
+    plainDateISO: (run, zone: [string?]) => zonedOf(run, zone).toPlainDate(),
+    plainTimeISO: (run, zone: [string?]) => zonedOf(run, zone).toPlainTime(),
+  });
 }
 
 function nanosecondsOf(run: Run): bigint {
