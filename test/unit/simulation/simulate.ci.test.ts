@@ -15,7 +15,7 @@ const HOUR_MS = 3_600_000;
 const ONE = { seed: 1, nodes: 1 };
 const realTimeout = setTimeout;
 
-afterEach(() => void vi.useRealTimers().unstubAllEnvs());
+afterEach(() => void vi.useRealTimers().unstubAllEnvs().unstubAllGlobals());
 
 async function observe({ client }: SimulatedCluster): Promise<unknown[]> {
   await client.put("k", randomUUID());
@@ -101,6 +101,82 @@ test("an hour passes for timers, signals and TTLs alike", async () => {
     expect([Date.now() - begun, ticks]).toEqual([HOUR_MS, ["tick", "tick"]]);
     expect((await client.get("k")).kind).toBe("absent");
   });
+});
+
+test("a run does not need Temporal, which some builds of Node.js lack", async () => {
+  vi.stubGlobal("Temporal", undefined);
+  expect(await simulate(ONE, () => sleep(1, "ran"))).toBe("ran");
+});
+
+type Note = (event: string) => void;
+
+/** Each program notes what happens, and ends by calling `done`. */
+const TIMER_PROGRAMS: Record<string, (note: Note, done: () => void) => unknown> = {
+  "invalid arguments": async (note, done) => {
+    const bad = (value: unknown): never => value as never;
+    const noFunction = undefined as unknown as () => void;
+    const calls: (() => unknown)[] = [
+      ...[10.5, -1, 2 ** 32, undefined, "1"].map((ms) => () => AbortSignal.timeout(bad(ms))),
+      () => setTimeout(noFunction, 1),
+      () => setInterval(() => {}, bad(1n)),
+      () => setImmediate(noFunction),
+      () => sleep(bad("1")),
+      ...[null, [], { signal: null }, { signal: {} }, { ref: 1 }].map(
+        (options) => () => sleep(1, 0, bad(options)),
+      ),
+      () => nextTurn(0, bad(null)),
+      () => promises.setInterval(bad("1")).next(),
+      () => promises.scheduler.wait(bad(null)),
+      () => sleep(undefined, 0, { signal: undefined, ref: undefined }),
+    ];
+    for (const call of calls) note(await Promise.try(call).then(() => "accepted", String));
+    done();
+  },
+  "a callback's this": (note, done) => {
+    const timer: unknown = setInterval(function (this: NodeJS.Timeout) {
+      note(`${this === timer}`);
+      clearInterval(this);
+      setTimeout(done, 5);
+    }, 1);
+  },
+  "ticks and promises in a callback": (note, done) => {
+    const queue = (next: () => void) => (): void => {
+      void Promise.resolve("promise").then(note).then(next);
+      process.nextTick(note, "tick");
+    };
+    const second = (): unknown => setImmediate(queue(done));
+    setTimeout(queue(second), 1);
+  },
+  "delays with fractions": (note, done) => {
+    setTimeout(note, 10.9, "first");
+    setTimeout(note, 10.1, "second");
+    setTimeout(done, 10);
+  },
+  "an interval and a timeout that its callback sets": (note, done) => {
+    const timer = setInterval(() => {
+      note("interval");
+      setTimeout(() => {
+        clearInterval(timer);
+        done();
+      }, 5);
+    }, 5);
+  },
+  "the wrong function to clear": (note, done) => {
+    clearTimeout(setImmediate(note, "immediate") as never);
+    setImmediate(() => {
+      clearImmediate(setTimeout(note, 1, "timeout") as never);
+      setTimeout(done, 1);
+    });
+  },
+};
+
+test.each(Object.entries(TIMER_PROGRAMS))("timers treat %s as Node.js does", async (_, program) => {
+  const run = async (): Promise<string[]> => {
+    const events: string[] = [];
+    await new Promise<void>((done) => program((event) => events.push(event), done));
+    return [...events];
+  };
+  expect(await simulate(ONE, run)).toEqual(await run());
 });
 
 test("marks, measures, the time origin and date formats follow virtual time", async () => {

@@ -1,17 +1,20 @@
 import { AsyncResource } from "node:async_hooks";
+import process from "node:process";
 import timers from "node:timers";
 import promises from "node:timers/promises";
-import { TIMER_MS_MAX } from "../../../client/timer.ts";
 import type { Timer } from "../../../ports/clock.ts";
 import { replacements, type Replacement } from "./replacement.ts";
 import type { Run } from "./run.ts";
+import { delayOf, isSignalDelay, isValidWait } from "./timer-arguments.ts";
 
 /** In a longer chain of immediates, each takes a millisecond. A loop that polls with them would otherwise stop time. */
 const INSTANT_IMMEDIATES_MAX = 100;
 /** Above the ids of real timers. */
 const FIRST_ID = 2 ** 40;
 
-type Action = (...given: unknown[]) => void;
+type Action = (this: VirtualTimer, ...given: unknown[]) => void;
+type OnDue = (timer: VirtualTimer) => void;
+type Original = (...given: unknown[]) => unknown;
 type WaitOptions = { readonly signal?: AbortSignal | undefined } | undefined;
 
 interface TimerState {
@@ -25,20 +28,27 @@ const states = new WeakMap<Run, TimerState>();
 
 export function virtualTimers(): Replacement[] {
   const callbacks: Record<string, Replacement["call"]> = {
-    setTimeout: (run, [action, ms, ...given]: [Action, unknown]) =>
-      new VirtualTimer(run, delayOf(ms), bound(action, given)),
-    setInterval(run, [action, ms, ...given]: [Action, unknown]) {
-      const call = bound(action, given);
-      const timer: VirtualTimer = new VirtualTimer(run, delayOf(ms), () => {
-        timer.refresh();
-        call();
-      });
-      return timer;
-    },
-    setImmediate: (run, [action, ...given]: [Action]) => immediate(run, bound(action, given)),
+    setTimeout: withCallback(
+      (run, action, [ms, ...given]) =>
+        new VirtualTimer(run, delayOf(ms), callback(run, action, given)),
+    ),
+    setInterval: withCallback((run, action, [ms, ...given]) => {
+      // The next tick follows the timers that the callback has set for the same time.
+      const tick = function (this: VirtualTimer): void {
+        action.apply(this, given);
+        this.refresh();
+      };
+      return new VirtualTimer(run, delayOf(ms), callback(run, tick, []));
+    }),
+    setImmediate: withCallback((run, action, given) =>
+      immediate(run, callback(run, action, given)),
+    ),
     clearTimeout: clear,
     clearInterval: clear,
-    clearImmediate: clear,
+    clearImmediate(_, [timer]: [unknown], original) {
+      if (timer instanceof VirtualImmediate) timer.close();
+      else original(timer);
+    },
   };
   const sleep = (run: Run, ms: unknown, options: WaitOptions): Promise<void> =>
     wait((done) => new VirtualTimer(run, delayOf(ms), done), options);
@@ -48,24 +58,27 @@ export function virtualTimers(): Replacement[] {
     ...replacements(globalThis, callbacks),
     ...replacements(timers, callbacks),
     ...replacements(promises, {
-      setTimeout: (run, [ms, value, options]: [unknown, unknown, WaitOptions]) =>
-        sleep(run, ms, options).then(() => value),
-      setImmediate: (run, [value, options]: [unknown, WaitOptions]) =>
-        nextTurn(run, options).then(() => value),
-      async *setInterval(run, [ms, value, options]: [unknown, unknown, WaitOptions]) {
-        // Ticks that a slow consumer has missed follow at once.
-        for (let at = run.now() + delayOf(ms); ; at += delayOf(ms)) {
-          await wait((done) => new VirtualTimer(run, at - run.now(), done), options);
-          yield value;
-        }
-      },
+      setTimeout: (run, [ms, value, options]: [unknown, unknown, WaitOptions], original) =>
+        isValidWait(ms, options)
+          ? sleep(run, ms, options).then(() => value)
+          : original(ms, value, options),
+      setImmediate: (run, [value, options]: [unknown, WaitOptions], original) =>
+        isValidWait(0, options)
+          ? nextTurn(run, options).then(() => value)
+          : original(value, options),
+      setInterval: (run, [ms, value, options]: [unknown, unknown, WaitOptions], original) =>
+        isValidWait(ms, options)
+          ? ticks(run, delayOf(ms), { value, options })
+          : original(ms, value, options),
     }),
     ...replacements(promises.scheduler, {
-      wait: (run, [ms, options]: [unknown, WaitOptions]) => sleep(run, ms, options),
+      wait: (run, [ms, options]: [unknown, WaitOptions], original) =>
+        isValidWait(ms, options) ? sleep(run, ms, options) : original(ms, options),
       yield: (run) => nextTurn(run),
     }),
     ...replacements(AbortSignal, {
-      timeout(_, [ms]: [number]) {
+      timeout(_, [ms]: [number], original) {
+        if (!isSignalDelay(ms)) return original(ms);
         const controller = new AbortController();
         const reason = new DOMException("The operation was aborted due to timeout", "TimeoutError");
         setTimeout(() => controller.abort(reason), ms);
@@ -79,7 +92,7 @@ export function virtualTimers(): Replacement[] {
 class VirtualTimer {
   readonly #run: Run;
   readonly #delayMs: number;
-  readonly #action: () => void;
+  readonly #action: OnDue;
   /** Carries the values of `AsyncLocalStorage`. */
   readonly #context = new AsyncResource("VirtualTimer");
   #event: Timer | undefined;
@@ -87,7 +100,7 @@ class VirtualTimer {
   #hasRef = true;
   #isClosed = false;
 
-  constructor(run: Run, delayMs: number, action: () => void) {
+  constructor(run: Run, delayMs: number, action: OnDue) {
     this.#run = run;
     this.#delayMs = delayMs;
     this.#action = action;
@@ -98,7 +111,7 @@ class VirtualTimer {
     if (this.#isClosed) return this;
     this.#event?.cancel();
     this.#event = this.#run.wakeAfter(this.#delayMs, () =>
-      this.#context.runInAsyncScope(this.#action),
+      this.#context.runInAsyncScope(this.#action, undefined, this),
     );
     return this;
   }
@@ -135,6 +148,9 @@ class VirtualTimer {
   }
 }
 
+/** A class of its own, because `clearTimeout` does not clear an immediate, nor `clearImmediate` a timeout. */
+class VirtualImmediate extends VirtualTimer {}
+
 function stateOf(run: Run): TimerState {
   return states.getOrInsertComputed(run, () => {
     const state = { byId: new Map(), chain: 0 };
@@ -143,30 +159,54 @@ function stateOf(run: Run): TimerState {
   });
 }
 
-function immediate(run: Run, action: () => void): VirtualTimer {
+function immediate(run: Run, action: OnDue): VirtualTimer {
   const state = stateOf(run);
   const chain = state.chain + 1;
-  return new VirtualTimer(run, chain > INSTANT_IMMEDIATES_MAX ? 1 : 0, () => {
+  return new VirtualImmediate(run, chain > INSTANT_IMMEDIATES_MAX ? 1 : 0, (timer) => {
     state.chain = chain;
-    action();
+    action(timer);
   });
 }
 
-function clear(run: Run, [timer]: [unknown], original: Action): void {
+function clear(run: Run, [timer]: [unknown], original: Original): void {
+  if (timer instanceof VirtualImmediate) return;
   const found = typeof timer === "object" ? timer : stateOf(run).byId.get(Number(timer));
   if (found instanceof VirtualTimer) found.close();
   else original(timer);
 }
 
-/** As in Node.js. */
-function delayOf(ms: unknown): number {
-  return Number(ms) >= 1 && Number(ms) <= TIMER_MS_MAX ? Number(ms) : 1;
+function withCallback(
+  start: (run: Run, action: Action, given: unknown[]) => VirtualTimer,
+): Replacement["call"] {
+  return (run, [action, ...given]: [unknown], original) =>
+    typeof action === "function" ? start(run, action as Action, given) : original(action);
 }
 
-function bound(action: Action, given: readonly unknown[]): () => void {
-  if (typeof action !== "function")
-    throw new TypeError("a timer takes a function as its first argument");
-  return () => action(...given);
+/**
+ * Node.js runs a callback's ticks before its promise callbacks. A simulated event is itself a promise callback, which
+ * reverses that order, so the callback runs as a tick. That is still before the next event.
+ */
+function callback(run: Run, action: Action, given: unknown[]): OnDue {
+  return (timer) =>
+    process.nextTick(() => {
+      try {
+        action.apply(timer, given);
+      } catch (error) {
+        run.fail(error);
+      }
+    });
+}
+
+/** Ticks that a slow consumer has missed follow at once. */
+async function* ticks(
+  run: Run,
+  intervalMs: number,
+  { value, options }: { readonly value: unknown; readonly options: WaitOptions },
+): AsyncGenerator {
+  for (let at = run.now() + intervalMs; ; at += intervalMs) {
+    await wait((done) => new VirtualTimer(run, at - run.now(), done), options);
+    yield value;
+  }
 }
 
 function wait(
