@@ -27,3 +27,11 @@ export async function accessibilityViolations(page: Page): Promise<readonly unkn
     "axe.run().then(({ violations }) => violations.map(({ id, nodes }) => [id, nodes.map(({ html }) => html)]))",
   );
 }
+
+/** Makes the console, which takes the time from its node, believe that this much has passed. */
+export async function advanceNodeClock(page: Page, ms: number): Promise<void> {
+  const body = await (await fetch(new URL("/v1/nodes", page.url()))).text();
+  await page.route("**/v1/nodes", (route) =>
+    route.fulfill({ body, headers: { date: new Date(Date.now() + ms).toUTCString() } }),
+  );
+}

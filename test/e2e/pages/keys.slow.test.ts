@@ -1,7 +1,7 @@
 import type { Browser, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import { accessibilityViolations, openBrowser } from "../../support/browser.ts";
+import { accessibilityViolations, advanceNodeClock, openBrowser } from "../../support/browser.ts";
 import { needs } from "../../support/needs.ts";
 import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { untilFinalised } from "../backup/until-final.ts";
@@ -120,10 +120,7 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     await open("carts/brief");
     await press("Edit");
     await page.getByRole("textbox", { name: "Value" }).fill("mine");
-    // The console takes the time from the node.
-    const date = new Date(Date.now() + 3_610_000).toUTCString();
-    const body = await (await fetch(`${nodeUrl}/v1/nodes`)).text();
-    await page.route("**/v1/nodes", (route) => route.fulfill({ body, headers: { date } }));
+    await advanceNodeClock(page, 3_610_000);
     await expectText("The previous value has expired.");
     await press("Save");
     await expectValue("mine");

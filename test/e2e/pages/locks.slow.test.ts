@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import { accessibilityViolations, openBrowser } from "../../support/browser.ts";
+import { accessibilityViolations, advanceNodeClock, openBrowser } from "../../support/browser.ts";
 import { needs } from "../../support/needs.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 
@@ -63,8 +63,8 @@ test.skipIf(!needs("chromium"))(
 
     await client.put("renewed", "1", { bucket, ttlSeconds: 7_200 });
     await client.delete("ended", { bucket });
-    // Move the browser's clock past the original TTL of 600 s.
-    await page.clock.setFixedTime(Date.now() + 601_000);
+    // Move the time past the original TTL of 600 s.
+    await advanceNodeClock(page, 610_000);
     await row("ended").getByText("expired").waitFor();
     await row("renewed")
       .getByText(/TTL \d/)
