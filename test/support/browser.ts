@@ -15,8 +15,10 @@ export const CHROMIUM: { readonly executablePath: string; readonly args: readonl
   ],
 };
 
-export function openBrowser(): Promise<Browser> {
-  return chromium.launch({ ...CHROMIUM, args: [...CHROMIUM.args] });
+/** @param hasBackForwardCache as in a user's browser. Playwright does not see a page return from it, so avoid `goBack`. */
+export function openBrowser({ hasBackForwardCache = false } = {}): Promise<Browser> {
+  const ignoreDefaultArgs = hasBackForwardCache ? ["--disable-back-forward-cache"] : [];
+  return chromium.launch({ ...CHROMIUM, args: [...CHROMIUM.args], ignoreDefaultArgs });
 }
 
 /** The accessibility violations that axe finds: each rule with the elements that violate it. */

@@ -51,7 +51,7 @@ describe.skipIf(!needs("chromium") || !needs("openssl"))("the console (TLS, user
     await untilFinalised(cluster, client);
     for (const mode of MODES) await client.admin.putBucket(mode, { mode });
     await client.put("secret", "the recipe", { bucket: "lww" });
-    browser = await openBrowser();
+    browser = await openBrowser({ hasBackForwardCache: true });
     context = await browser.newContext({ ignoreHTTPSErrors: true });
     context.setDefaultTimeout(WAIT.timeout);
     await openTab();
@@ -462,13 +462,17 @@ describe.skipIf(!needs("chromium") || !needs("openssl"))("the console (TLS, user
     });
 
     test("ends this session while it is on another page, but only if the user is the same", async () => {
+      const goBack = async (): Promise<void> => {
+        await page.getByText("Quorate playground").waitFor();
+        await page.evaluate("setTimeout(() => history.back())");
+      };
       await follow("Playground");
       await logOutElsewhere("bob");
-      await page.goBack();
+      await goBack();
       await seeValue("the recipe");
       await follow("Playground");
       await logOutElsewhere("ada");
-      await page.goBack();
+      await goBack();
       await page.getByLabel("Token").waitFor();
       await expectNoTraceOfSecret();
     });

@@ -35,7 +35,11 @@ export function watchSession(): void {
   });
   addEventListener("storage", endIfRevoked);
   // Back can restore a page from the browser's memory, whose user may have logged out since.
-  addEventListener("pageshow", ({ persisted }) => persisted && reload());
+  addEventListener("pageshow", ({ persisted }) => {
+    if (!persisted) return;
+    endIfRevoked();
+    reload();
+  });
 }
 
 function endIfRevoked(): void {

@@ -26,9 +26,10 @@ export function claimEntry(positionIfNew: number): number {
   return entry.position;
 }
 
+/** The entry stays its user's, because a reload that has already begun brings the old URL back. */
 export function blankEntry(): void {
-  const entry: Entry = { position: currentEntry()?.position ?? 0, user: login.peek()?.user };
-  history.replaceState(entry, "", HOME);
+  const { position = 0, user } = currentEntry() ?? {};
+  history.replaceState({ position, user: login.peek()?.user ?? user } satisfies Entry, "", HOME);
 }
 
 export function setEntryLink(link: string): void {
