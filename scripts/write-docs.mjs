@@ -19,7 +19,7 @@ import { renderErrors, renderKv, renderMetrics, renderOptions } from "./docs/ren
 import { root } from "./root.mjs";
 
 // The program is only described. Its commands never run.
-const program = buildProgram(process, () => () => Promise.resolve());
+const program = await buildProgram(process, () => () => Promise.resolve());
 
 // 127.0.0.11 is the DNS server inside every Docker network.
 const COMPOSE_NODES = ["-e", "kv1:7080,kv2:7080,kv3:7080", "--resolver", "127.0.0.11"];

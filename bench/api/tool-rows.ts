@@ -5,9 +5,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
 import { PROJECT } from "../../test/support/project.ts";
-import { KV_ENV } from "../bulk/timed-kv.ts";
 import { valueOf } from "../clients/store.ts";
-import { KV_FLAGS } from "../contenders/quorate.ts";
 import { usageOf } from "../processes.ts";
 import { dataKey } from "./bucket.ts";
 import { etcdBucket } from "./etcd-bucket.ts";
@@ -114,8 +112,8 @@ export const TOOL_ROWS: readonly Row[] = [
 ];
 
 function kv(store: Quorate, ...args: readonly string[]): Promise<number> {
-  const env = { ...KV_ENV, KV_ENDPOINTS: store.urls.join() };
-  return run(store, [process.execPath, ...KV_FLAGS, store.main, ...args], env);
+  const launcher = join(store.main, "../../../kv");
+  return run(store, [launcher, ...args], { KV_ENDPOINTS: store.urls.join() });
 }
 
 function etcdctl(store: Etcd, ...args: readonly string[]): Promise<number> {

@@ -69,6 +69,7 @@ export function renderKv(program, { exit, exitDoc, settings, nodeFlags }) {
     ...examplesOf(program),
     "`kv` prints data to stdout and messages to stderr. `-o json` (indented) and `-o jsonl` (one line per item) print JSON with stable field names. Colours are used only on a terminal.",
     "`rm` and `del`, `create` and `add`, and `ls` and `list` are interchangeable in every command. `create` and `add` also work for `kv plan make`.",
+    "To start faster, `kv` keeps compiled code in `$XDG_CACHE_HOME/kv` (`~/.cache/kv`), unless another user can write there. You can delete it at any time, and `NODE_DISABLE_COMPILE_CACHE=1` turns it off.",
     "## Options of every command",
     table(
       ["option", "meaning"],

@@ -50,9 +50,22 @@ export class KvCommand extends Command {
   }
 
   override createCommand(name = ""): KvCommand {
-    const synonyms = SYNONYMS.find((verbs) => verbs.includes(name)) ?? [];
-    return new KvCommand(name, this.#wrapAction).aliases(synonyms.filter((verb) => verb !== name));
+    const synonyms = namesOf(name).filter((verb) => verb !== name);
+    return new KvCommand(name, this.#wrapAction).aliases(synonyms);
   }
+}
+
+/** A command's name and its synonyms. */
+export function namesOf(name: string): readonly string[] {
+  return SYNONYMS.find((verbs) => verbs.includes(name)) ?? [name];
+}
+
+/** The first argument that is not one of the program's settings: a command, `--version`, `--help` or a mistake. */
+export function firstWord(args: readonly string[], program: Command): string | undefined {
+  const settings = program.options.filter(({ long }) => long !== "--version");
+  const isSetting = (arg: string): boolean =>
+    settings.some(({ long, short }) => arg.split("=")[0] === long || arg.slice(0, 2) === short);
+  return groupsOf(args, program).find(([arg = ""]) => !isSetting(arg))?.[0];
 }
 
 /**

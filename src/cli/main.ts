@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 import process from "node:process";
 import { isatty } from "node:tty";
+import { useCompileCache } from "./compile-cache.ts";
 import { EXIT, Interrupted } from "./exit-code.ts";
 import { fileError } from "./files/file-error.ts";
 import { openReadEnd, openStdout } from "./output/stdout.ts";
@@ -12,6 +13,8 @@ if (unsupported !== undefined) {
   process.stderr.write(`kv: ${unsupported}\n`);
   process.exit(EXIT.internal);
 }
+// A node starts rarely, and its home directory may be its data directory.
+if (!process.argv.includes("serve")) useCompileCache(process.env);
 // Loaded only now, because it may not load on an unsupported version.
 const { run } = await import("./program.ts");
 

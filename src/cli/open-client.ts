@@ -6,6 +6,7 @@ import type { ClientCredentials, ClientModules, ClientOptions } from "../client/
 import { hasCode } from "../core/errors.ts";
 import { CliError, EXIT } from "./exit-code.ts";
 import { fileError } from "./files/file-error.ts";
+import { deferParserOptimisation } from "./http-parser.ts";
 import { endpointsOf, type EndpointFlags } from "./settings/global-flags.ts";
 import { fallbackOf } from "./users/tokens.ts";
 
@@ -16,6 +17,7 @@ export async function openClient(
   modules: Pick<ClientModules, "onRateLimited"> = {},
 ): Promise<KvClient> {
   const client = await import("../client/client.ts");
+  deferParserOptimisation();
   // A caller that passes the token may be overwriting its file.
   const tokenFile = options.token === undefined ? flags.tokenFile : undefined;
   const { token = options.token, ...credentials } = await credentialsOf({ ...flags, tokenFile });

@@ -3,51 +3,12 @@ import { isUrlWithCredentials } from "../core/redact-url.ts";
 import { VERSION } from "../core/releases/build.ts";
 import { hasErrno } from "../node/io/files/has-errno.ts";
 import { isAddressLate } from "../node/io/listen.ts";
-import { addBackupCommands } from "./commands/backup/backup.ts";
-import { addBucketCommands } from "./commands/bucket/bucket.ts";
-import { addCheck } from "./commands/check.ts";
-import { addCompletion } from "./commands/completion.ts";
-import { addConfigCommands } from "./commands/config.ts";
-import { addDebugCommands } from "./commands/debug/debug.ts";
-import { addDel } from "./commands/values/del.ts";
-import { addDev } from "./commands/dev.ts";
-import { addExport } from "./commands/export.ts";
-import { addGet } from "./commands/values/get.ts";
-import { addImport } from "./commands/import.ts";
-import { addIncr } from "./commands/values/incr.ts";
-import { addInstall } from "./commands/provision/install.ts";
-import { addRotate } from "./commands/provision/rotate.ts";
-import { addTxn } from "./commands/values/txn.ts";
-import { addKeyCommands } from "./commands/key/key.ts";
-import { addDiscover } from "./commands/leases/discover.ts";
-import { addElect } from "./commands/leases/elect.ts";
-import { addLock } from "./commands/leases/lock.ts";
-import { addRegister } from "./commands/leases/register.ts";
-import { addLs } from "./commands/ls.ts";
-import { addMemberCommands } from "./commands/member.ts";
-import { addMirrorCommands } from "./commands/bucket/mirror.ts";
-import { addPlanCommands } from "./commands/plan.ts";
-import { addProfileCommands } from "./commands/profile.ts";
-import { addProxyConfig } from "./commands/proxy-config.ts";
-import { addCertCommands } from "./commands/provision/cert.ts";
-import { addInit } from "./commands/provision/init.ts";
-import { addPut } from "./commands/values/put.ts";
-import { addCompact } from "./commands/compact.ts";
-import { addRepair } from "./commands/repair.ts";
-import { addServe } from "./commands/serve.ts";
-import { addStatus } from "./commands/status.ts";
-import { addTestCommands } from "./commands/test/test.ts";
-import { addTop } from "./commands/top.ts";
-import { addTouch } from "./commands/values/touch.ts";
-import { addUpgradeCommands } from "./commands/upgrade.ts";
-import { addUserCommands } from "./commands/user.ts";
-import { addVersion } from "./commands/version.ts";
-import { addWatch } from "./commands/watch.ts";
+import { COMMAND_GROUPS } from "./command-groups.ts";
 import { devEndpoints } from "./dev/dev-endpoints.ts";
 import { EXIT, EXIT_DOC, exitCodeOf } from "./exit-code.ts";
 import { FORMATS } from "./output/formats.ts";
 import type { GlobalFlags } from "./settings/global-flags.ts";
-import { KvCommand, type ActionWrapper } from "./kv-command.ts";
+import { firstWord, KvCommand, namesOf, type ActionWrapper } from "./kv-command.ts";
 import { Output } from "./output/output.ts";
 import { applySettings } from "./settings/apply.ts";
 import { ineffectiveFlags } from "./settings/ineffective-flags.ts";
@@ -75,7 +36,7 @@ export async function run(argv: readonly string[], shell: Shell): Promise<number
     async (...args) => {
       exitCode = await action(outputOf(), ...args);
     };
-  const program = buildProgram(shell, wrapAction, argv);
+  const program = await buildProgram(shell, wrapAction, argv);
   const outputOf = () => new Output(outputOptions(program.opts<GlobalFlags>()), shell);
   let withheld: string | undefined;
   program.hook("preAction", async (_program, command) => {
@@ -130,62 +91,35 @@ function asFlag(argv: readonly string[], program: Command): readonly string[] {
   return [...path, "--help"];
 }
 
-/** Builds all commands. Whether their actions run is up to `wrapAction`: tests and docs run none. */
-export function buildProgram(
+/**
+ * Builds the commands that `argv` needs, and all of them without it. Whether their actions run is up to `wrapAction`:
+ * tests and docs run none.
+ */
+export async function buildProgram(
   shell: Shell,
   wrapAction: ActionWrapper,
   argv: readonly string[] = [],
-): KvCommand {
+): Promise<KvCommand> {
   const program = new KvCommand("kv", wrapAction);
   describeProgram(program, shell, argv);
-  for (const [title, commands] of GROUPS) {
-    program.commandsGroup(title);
-    for (const add of commands) add(program, shell);
+  for (const { title, load } of neededCommands(firstWord(argv, program))) {
+    const add = await load();
+    add(program.commandsGroup(title), shell);
   }
   // Added last, so that it appears in the last group.
   return program.helpCommand("help [command]", "explain a command");
 }
 
-/** In the order of the help: the most used commands first. */
-const GROUPS = [
-  [
-    "Keys:",
-    [addGet, addPut, addDel, addTouch, addIncr, addTxn, addWatch, addLs, addImport, addExport],
-  ],
-  ["Locks and discovery:", [addLock, addElect, addRegister, addDiscover]],
-  [
-    "Cluster:",
-    [
-      addStatus,
-      addTop,
-      addRepair,
-      addCompact,
-      addKeyCommands,
-      addBucketCommands,
-      addMemberCommands,
-      addPlanCommands,
-      addUpgradeCommands,
-      addBackupCommands,
-      addMirrorCommands,
-      addDebugCommands,
-    ],
-  ],
-  [
-    "Nodes:",
-    [
-      addDev,
-      addInit,
-      addInstall,
-      addServe,
-      addCertCommands,
-      addRotate,
-      addUserCommands,
-      addProxyConfig,
-    ],
-  ],
-  ["Tests:", [addTestCommands, addCheck]],
-  ["This program:", [addConfigCommands, addProfileCommands, addCompletion, addVersion]],
-] as const;
+const COMMANDS = Object.entries(COMMAND_GROUPS).flatMap(([title, group]) =>
+  Object.entries(group).map(([name, load]) => ({ title, name, load })),
+);
+
+/** The help, the completion script and the suggestion for a mistyped name need every command. */
+function neededCommands(word: string | undefined): typeof COMMANDS {
+  if (word === "--version") return [];
+  const named = COMMANDS.find(({ name }) => namesOf(name).some((one) => one === word));
+  return named === undefined || named.name === "completion" ? COMMANDS : [named];
+}
 
 function outputOptions({ output, quiet = false, color = true }: GlobalFlags) {
   return { format: output, quiet, color };

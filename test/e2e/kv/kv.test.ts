@@ -143,6 +143,20 @@ describe("the ./kv launcher script", () => {
     expect(result.stdout.toString()).toMatch(/^kv \d+\.\d+\.\d+ /);
   });
 
+  test.for([
+    ["get k", false],
+    ["--version", false],
+    ["serve n1", true],
+    ["-q --profile none dev", true],
+    ["test run", true],
+  ] as const)("kv %s gets V8 flags: %s", async ([line, hasFlags]) => {
+    await writeFile(join(folder, "node"), '#!/bin/sh\necho "$@"', { mode: 0o755 });
+    const env = { PATH: `${folder}:${process.env["PATH"]}` };
+    const { stdout } = await new Subprocess(line.split(" "), { env }).ended;
+    expect(stdout.toString()).toContain(`/dist/kv/main.js ${line}\n`);
+    expect(stdout.toString().startsWith("--max-semi-space-size")).toBe(hasFlags);
+  });
+
   test("prints no error when its output pipe is closed early", async () => {
     const script = `"${KV_PATH}" help | head -1; "${KV_PATH}" serve --help | true`;
     const result = await new Subprocess(["-c", script], { command: "sh" }).ended;

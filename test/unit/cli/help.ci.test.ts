@@ -10,7 +10,7 @@ import type { KvCommand } from "../../../src/cli/kv-command.ts";
 import { buildProgram } from "../../../src/cli/program.ts";
 import { idleShell, kv } from "../../support/processes/shell.ts";
 
-const program = buildProgram(idleShell(), () => async () => undefined);
+const program = await buildProgram(idleShell(), () => async () => undefined);
 const commands = withSubcommands(program);
 const examples = commands.flatMap((command) =>
   command.shown.map((line): [string, string] => [pathOf(command), line]),
@@ -53,13 +53,36 @@ function invocations(line: string): readonly (readonly string[])[] {
 async function commandOf(argv: readonly string[]): Promise<string> {
   let invoked = "";
   const shell = { ...idleShell(), env: { XDG_CONFIG_HOME: folder } };
-  const real = buildProgram(shell, () => async (...args: unknown[]) => {
+  const real = await buildProgram(shell, () => async (...args: unknown[]) => {
     const self = args.at(-1);
     if (self instanceof Command) invoked = pathOf(self);
   });
   await real.parseAsync(argv, { from: "user" });
   return invoked;
 }
+
+async function loadedFor(...argv: readonly string[]): Promise<readonly string[]> {
+  const built = await buildProgram(idleShell(), () => async () => undefined, argv);
+  return built.commands.map((command) => command.name());
+}
+
+describe("kv loads", () => {
+  const names = program.commands.map((command) => command.name());
+
+  test("only the command that runs, by any of its names", async () => {
+    for (const command of program.commands.filter((one) => one.name() !== "completion")) {
+      for (const name of [command.name(), ...command.aliases()])
+        expect(await loadedFor(name, "put")).toEqual([command.name()]);
+    }
+    expect(await loadedFor("--profile", "dev", "-qojson", "--ca=ls", "get")).toEqual(["get"]);
+    expect(await loadedFor("--version")).toEqual([]);
+  });
+
+  test.for(["gett ls", "--help get", "help", "--profile get", "completion bash", "-- get"])(
+    "all commands for kv %s",
+    async (line) => expect(await loadedFor(...line.split(" "))).toEqual(names),
+  );
+});
 
 describe("every command", () => {
   test.for(commands.map(pathOf))("%s has examples, a summary and a description", async (path) => {

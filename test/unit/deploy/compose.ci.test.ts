@@ -382,7 +382,7 @@ describe("Dockerfile", () => {
   test("starts the built program with the same path and flags as the kv launcher", () => {
     const entrypoint = JSON.parse(onlyMatch(/^ENTRYPOINT (.*)$/, DOCKERFILE)) as string[];
     const launcher = read("kv");
-    const flags = onlyMatch(/^exec node (.*) "\$main" "\$@"$/, launcher).split(" ");
+    const flags = onlyMatch(/^ +exec node (.*) "\$main" "\$@"$/, launcher).split(" ");
     expect(entrypoint).toEqual(["node", ...flags, onlyMatch(/^main=\$root\/(.*)$/, launcher)]);
     // The image is built with some of the steps of `npm run build`.
     const steps = onlyMatch(/ then (node .*); fi$/, DOCKERFILE);

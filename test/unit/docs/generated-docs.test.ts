@@ -25,10 +25,12 @@ const optionsPage = renderOptions(OPTIONS, OPTION_DOCS, {
   addressText,
   byteSizeText,
 });
-const kvPage = renderKv(
-  buildProgram(idleShell(), () => async () => undefined),
-  { exit: EXIT, exitDoc: EXIT_DOC, settings: SETTINGS, nodeFlags: OPTION_NAMES.map(flagOf) },
-);
+const kvPage = renderKv(await buildProgram(idleShell(), () => async () => undefined), {
+  exit: EXIT,
+  exitDoc: EXIT_DOC,
+  settings: SETTINGS,
+  nodeFlags: OPTION_NAMES.map(flagOf),
+});
 const metricsPage = renderMetrics(METRICS);
 
 describe.each([

@@ -23,7 +23,7 @@ test("the manual and the runbooks have mirror commands", () => {
 
 test.for(commands)("%s: `kv %s` parses and has its confirmation", async ([, line]) => {
   let invoked: Command | undefined;
-  const program = buildProgram(idleShell(), () => async (...args: unknown[]) => {
+  const program = await buildProgram(idleShell(), () => async (...args: unknown[]) => {
     invoked = args.findLast((arg) => arg instanceof Command);
   });
   const words = line.replaceAll(/--profile \w+ |-e \S+ /g, "").split(/\s+/);

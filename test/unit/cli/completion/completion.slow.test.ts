@@ -12,7 +12,7 @@ import { needs } from "../../../support/needs.ts";
 import { run } from "../../../support/processes/run.ts";
 import { idleShell, kv } from "../../../support/processes/shell.ts";
 
-const spec = specOf(buildProgram(idleShell(), () => async () => undefined));
+const spec = specOf(await buildProgram(idleShell(), () => async () => undefined));
 const folder = mkdtempSync(join(tmpdir(), "kv-completion-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 writeFileSync(join(folder, "rows.jsonl"), "");
