@@ -16,13 +16,13 @@ interface QuorateConnection {
 
 export type Connection =
   | QuorateConnection
-  | { readonly library: "etcd3"; readonly url: string }
+  | { readonly library: "etcd3"; readonly url: string; readonly ca?: string | undefined }
   | { readonly library: "nats"; readonly port: number; readonly bucket: string }
   | { readonly library: "ioredis"; readonly port: number };
 
 export function openStore(connection: Connection): Promise<Store> {
   if (connection.library === "KvClient") return openQuorate(connection);
-  if (connection.library === "etcd3") return openEtcd(connection.url);
+  if (connection.library === "etcd3") return openEtcd(connection.url, connection.ca);
   if (connection.library === "nats") return openNats(connection.port, connection.bucket);
   return openRedis(connection.port);
 }
@@ -51,10 +51,15 @@ async function openQuorate({ module, options, bucket, write }: QuorateConnection
   };
 }
 
-async function openEtcd(url: string): Promise<Store> {
+async function openEtcd(url: string, ca: string | undefined): Promise<Store> {
   // gRPC would send even loopback traffic to the proxy in `https_proxy`.
   process.env["no_grpc_proxy"] = new URL(url).hostname;
-  const client = new (await import("etcd3")).Etcd3({ hosts: url });
+  const tls = ca !== undefined && {
+    credentials: { rootCertificate: Buffer.from(ca) },
+    // gRPC would send the IP address as the server's name, which Node.js rejects.
+    grpcOptions: { "grpc.ssl_target_name_override": "quorate" },
+  };
+  const client = new (await import("etcd3")).Etcd3({ hosts: url, ...tls });
   return {
     get: (key) => client.get(key).string(),
     put: (key, value) => client.put(key).value(value).exec(),

@@ -5,6 +5,7 @@ import { delimiter, join } from "node:path";
 import { PROJECT } from "../../test/support/project.ts";
 import { needsConda } from "../../test/support/conda-tools.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
+import { NODE_NAMES } from "../../test/support/proxy/proxy-tls.ts";
 import { launchEtcd, type EtcdMember } from "../../test/support/stores/etcd.ts";
 import { Servers } from "../../test/support/stores/servers.ts";
 import { KEY_MARK, VALUE_MARK, type HttpTarget } from "../load/template.ts";
@@ -52,7 +53,7 @@ export async function startSecureEtcd({ authority, ca }: Credentials): Promise<E
     peerUrl: `https://127.0.0.1:${ports[MEMBERS + index]}`,
     httpUrl: `https://127.0.0.1:${ports[2 * MEMBERS + index]}`,
   }));
-  const { cert, key } = authority.issue("IP:127.0.0.1", "etcd");
+  const { cert, key } = authority.issue(NODE_NAMES, "etcd");
   const etcd = await launch(members, [
     `--cert-file=${cert}`,
     `--key-file=${key}`,

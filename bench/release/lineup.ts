@@ -18,6 +18,7 @@ import {
   type Etcd,
 } from "../contenders/etcd.ts";
 import { BUCKET, startNats } from "../contenders/nats.ts";
+import { startNginx } from "../contenders/nginx.ts";
 import { createBucket, KV_FLAGS, NODES, quorateTarget } from "../contenders/quorate.ts";
 import { startRedis } from "../contenders/redis.ts";
 import { keyName, keySetOf } from "../load/keys.ts";
@@ -169,8 +170,9 @@ export class Lineup implements AsyncDisposable {
     };
   }
 
-  etcd3(name: string, { pids, url }: Etcd): Driven {
-    return drivenBy(this.#own(new ClientProcess(name, { library: "etcd3", url })), name, pids);
+  etcd3(name: string, { pids, grpc, ca }: Etcd): Driven {
+    const client = new ClientProcess(name, { library: "etcd3", url: grpc.leader, ca });
+    return drivenBy(this.#own(client), name, pids);
   }
 
   async nats(name: string): Promise<Driven> {
@@ -186,6 +188,16 @@ export class Lineup implements AsyncDisposable {
   async wrkOnBareServer(name: string): Promise<Driven> {
     const { pids, target } = this.#own(await startBareServer(VALUE_BYTES));
     return drivenByWrk({ name, pids }, target);
+  }
+
+  /** The same servers at the address of an nginx in front of them, whose CPU time counts as theirs. */
+  async behindNginx<Servers extends Nodes | Etcd>(
+    servers: Servers,
+    file: "generated" | "minimal",
+    credentials: Credentials,
+  ): Promise<Servers> {
+    const { pid, url } = this.#own(await startNginx(file, servers.urls, credentials));
+    return { ...servers, pids: [pid, ...servers.pids], url, urls: [url] };
   }
 
   gateway(name: string, etcd: Etcd): Promise<Driven> {

@@ -4,19 +4,21 @@ import { join } from "node:path";
 import { median } from "../median.ts";
 import { PROJECT } from "../../test/support/project.ts";
 import { NAMES, type Results } from "./results.ts";
-import { GET, INSERT, PUT, seriesOf, YCSB_A } from "./rounds.ts";
+import { GET, PUT, seriesOf, YCSB_A, YCSB_B } from "./rounds.ts";
 import { blocksOf, numberText, warningsOf } from "./tables.ts";
 
 const PAGE = "docs/reference/performance.md";
 const CHART = "docs/images/throughput.svg";
 
 const PANELS = [
+  ["PUTs/s through nginx", "tlsProxied", PUT],
+  ["GETs/s through nginx", "tlsProxied", GET],
   ["Single PUTs/s", "tlsSingle", PUT],
   ["Single GETs/s", "tlsSingle", GET],
   ["Batched writes/s", "tlsBatched", PUT],
   ["Batched reads/s", "tlsBatched", GET],
   ["Batched calls/s, hot keys (YCSB A)", "tlsBatched", YCSB_A],
-  ["Batched writes/s, new keys", "tlsBatched", INSERT],
+  ["Batched calls/s, hot keys (YCSB B)", "tlsBatched", YCSB_B],
 ] as const;
 const WIDTH = 820;
 const PANEL_HEIGHT = 116;
@@ -75,7 +77,7 @@ function panelOf(
 ): readonly string[] {
   const left = 140 + (nth % 2) * (WIDTH / 2);
   const top = 28 + Math.floor(nth / 2) * PANEL_HEIGHT;
-  const etcd = name === "tlsSingle" ? NAMES.gateway : NAMES.grpc;
+  const etcd = name === "tlsBatched" ? NAMES.grpc : NAMES.gateway;
   const rows = [etcd, NAMES.strong, NAMES.lww].map((contender) => ({
     label: contender.replaceAll("`", ""),
     colour: contender === etcd ? "#b6bec8" : "#4c8fe8",

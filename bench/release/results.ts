@@ -26,6 +26,7 @@ export const NAMES = {
 export type Series = Readonly<
   Partial<
     Record<
+      | "tlsProxied"
       | "tlsSingle"
       | "tlsBatched"
       | "tlsLone"

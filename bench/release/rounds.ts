@@ -25,6 +25,7 @@ export const PUT: Mix = { name: "PUT", getShare: 0, keys: "uniform" };
 export const GET: Mix = { name: "GET", getShare: 1, keys: "uniform" };
 /** From Cooper et al., 2010, with whole values in place of fields. */
 export const YCSB_A: Mix = { name: "YCSB A", getShare: 0.5, keys: "zipf" };
+export const YCSB_B: Mix = { name: "YCSB B", getShare: 0.95, keys: "zipf" };
 export const INSERT: Mix = { name: "insert", getShare: 0, keys: "new" };
 
 /** What one contender is asked to do for `seconds`. */

@@ -13,6 +13,7 @@ import {
   seriesOf,
   warmUp,
   YCSB_A,
+  YCSB_B,
   type Driven,
   type Mix,
   type Sample,
@@ -45,6 +46,7 @@ export async function run(options: ReleaseOptions, newLineup: () => Lineup): Pro
   if (has("single")) provide("wrk");
   const versions = [
     ...(has("tls", "etcd", "clients", "txn") ? [`etcd ${provideEtcd()}`] : []),
+    ...(has("tls") ? [`nginx ${provide("nginx")}`] : []),
     ...(has("clients")
       ? [`NATS ${provide("nats-server")}`, `Redis ${provide("redis-server")}`]
       : []),
@@ -70,7 +72,7 @@ async function withTls(lineup: Lineup, { rounds, quick }: ReleaseOptions): Promi
   const credentials = await lineup.credentials();
   const etcd = await lineup.etcd(credentials);
   const nodes = await lineup.secureNodes(credentials);
-  const grpc = await fastestGrpc(lineup, etcd, { mixes: [PUT, GET, YCSB_A], quick });
+  const grpc = await fastestGrpc(lineup, etcd, { mixes: [PUT, GET, YCSB_A, YCSB_B], quick });
   const clients = [
     await lineup.kvClient(NAMES.lww, nodes, "lww"),
     await lineup.kvClient(NAMES.strong, nodes, "strong"),
@@ -81,10 +83,19 @@ async function withTls(lineup: Lineup, { rounds, quick }: ReleaseOptions): Promi
     await lineup.https(NAMES.strong, nodes, "strong"),
     await lineup.gateway(NAMES.gateway, etcd),
   ];
+  const etcd3 = lineup.etcd3(NAMES.etcd3, etcd);
+  const proxiedNodes = await lineup.behindNginx(nodes, "generated", credentials);
+  const proxied = [
+    await lineup.https(NAMES.lww, proxiedNodes, "lww"),
+    await lineup.https(NAMES.strong, proxiedNodes, "strong"),
+    await lineup.gateway(NAMES.gateway, await lineup.behindNginx(etcd, "minimal", credentials)),
+  ];
   progress("TLS: warming up");
   if (!quick) {
     await warmUp(clients, { writes: WARM_UP_WRITES.batched, connections: CALLS_IN_FLIGHT });
     await warmUp(singles, { writes: WARM_UP_WRITES.single, connections: CONNECTIONS });
+    // Until now, only the first node has served single requests.
+    await warmUp(proxied, { writes: WARM_UP_WRITES.single, connections: CONNECTIONS });
   }
   const seconds = quick ? QUICK_TURN_SECONDS : TURN_SECONDS;
   const mixByMix = async (
@@ -103,10 +114,15 @@ async function withTls(lineup: Lineup, { rounds, quick }: ReleaseOptions): Promi
     return samples;
   };
   const series = {
+    tlsProxied: await mixByMix(proxied, [PUT, GET], CONNECTIONS),
     tlsSingle: await mixByMix(singles, [PUT, GET], CONNECTIONS),
     tlsLone: await mixByMix(singles, [PUT, GET], 1),
     // New keys evict the others from the caches, so only a warm-up may follow them.
-    tlsBatched: await mixByMix(clients, [PUT, GET, YCSB_A, INSERT], CALLS_IN_FLIGHT),
+    tlsBatched: await mixByMix(
+      [...clients, etcd3],
+      [PUT, GET, YCSB_A, YCSB_B, INSERT],
+      CALLS_IN_FLIGHT,
+    ),
   };
   const transactions = [
     await lineup.requests(NAMES.transaction, nodes, "transaction"),
@@ -152,7 +168,7 @@ async function concurrentCalls(
     await add(await lineup.kvClient(NAMES.async, nodes, "async"));
   }
   progress("concurrent calls: measuring");
-  const mixes = parts.includes("clients") ? [PUT, GET, YCSB_A] : [PUT, GET];
+  const mixes = parts.includes("clients") ? [PUT, GET, YCSB_A, YCSB_B] : [PUT, GET];
   const seconds = quick ? QUICK_TURN_SECONDS : TURN_SECONDS;
   const samples: Sample[] = [];
   // A change of the cluster configuration can make `strong` keys prepare again, and the rounds measure the steady state.

@@ -10,6 +10,7 @@ import {
   PUT,
   seriesOf,
   YCSB_A,
+  YCSB_B,
   type Mix,
   type Sample,
 } from "./rounds.ts";
@@ -21,16 +22,22 @@ type Figure = "perSecond" | "serverMicros" | "p50Ms" | "residentMiB";
 type Column = readonly [head: string, cell: (contender: string) => string];
 type Workload = readonly [label: string, mix: Mix];
 
+const SINGLE_WORKLOADS: readonly Workload[] = [
+  ["PUT", PUT],
+  ["GET", GET],
+];
 const BATCHED_WORKLOADS: readonly Workload[] = [
   ["uniform writes", PUT],
   ["uniform reads", GET],
   ["YCSB A", YCSB_A],
+  ["YCSB B", YCSB_B],
   ["new keys", INSERT],
 ];
 
 /** By the name of the marker on the performance page. The block of a part that did not run is empty. */
 export function blocksOf(results: Results): Readonly<Record<string, string>> {
   const {
+    tlsProxied = [],
     tlsSingle = [],
     tlsBatched = [],
     tlsLone = [],
@@ -44,10 +51,8 @@ export function blocksOf(results: Results): Readonly<Record<string, string>> {
   const toPrevious = `÷ ${before === PREVIOUS_COMMIT ? PREVIOUS_VERSION : before}`;
   return {
     run: runText(results),
-    "tls-single": workloadTable(tlsSingle, NAMES.gateway, [
-      ["PUT", PUT],
-      ["GET", GET],
-    ]),
+    "tls-proxied": workloadTable(tlsProxied, NAMES.gateway, SINGLE_WORKLOADS),
+    "tls-single": workloadTable(tlsSingle, NAMES.gateway, SINGLE_WORKLOADS),
     "tls-batched": workloadTable(tlsBatched, NAMES.grpc, BATCHED_WORKLOADS),
     "tls-lone": latencyTable(tlsLone),
     "tls-transactions": transactionsTable(tlsTransactions),
@@ -107,9 +112,12 @@ function workloadTable(
     head,
     ...measured.map(([, mix]) => cellOf(mix)),
   ];
+  const hasEtcd3 = samples.some(({ contender }) => contender === NAMES.etcd3);
   return markdownTable([
     ["calls/s", ...measured.map(([label]) => label)],
-    column(etcd, (mix) => cell(samples, mix, "perSecond")(etcd)),
+    ...[etcd, ...(hasEtcd3 ? [NAMES.etcd3] : [])].map((name) =>
+      column(name, (mix) => cell(samples, mix, "perSecond")(name)),
+    ),
     ...(["strong", "lww"] as const).flatMap((mode) => [
       column(`\`${mode}\``, (mix) => cell(samples, mix, "perSecond")(NAMES[mode])),
       column("÷ etcd", (mix) => ratioCell(samples, mix, "perSecond", () => etcd)(NAMES[mode])),
@@ -153,6 +161,7 @@ function clientsTable(samples: readonly Sample[]): string {
       ["reads/s", cell(samples, GET, "perSecond")],
       ["CPU µs per read", cell(samples, GET, "serverMicros")],
       ["YCSB A, calls/s", cell(samples, YCSB_A, "perSecond")],
+      ["YCSB B, calls/s", cell(samples, YCSB_B, "perSecond")],
     ],
   );
 }

@@ -39,7 +39,7 @@ function resultsOf(samples: readonly Sample[]): Results {
     machine: MACHINE,
     options: parseOptions([]),
     versions: [],
-    series: { tlsSingle: samples, tlsBatched: samples },
+    series: { tlsProxied: samples, tlsSingle: samples, tlsBatched: samples },
   };
 }
 
@@ -51,6 +51,17 @@ test("a ratio divides the two medians beside it, and has the range of the rounds
   ];
   expect(blocksOf(resultsOf(samples))["tls-batched"]?.replaceAll(/ +/g, " ")).toContain(
     "| uniform writes | 1,000 | 2,000 | 2.00 (1.00–9.00) | 2,000 | 2.00 (2.00–2.00) | 70 / 70 / 30 |",
+  );
+});
+
+test("the table through nginx comes first, and the batched one has YCSB B and etcd3", () => {
+  const samples = [NAMES.grpc, NAMES.etcd3].flatMap((name, at) =>
+    ["PUT", "YCSB B"].flatMap((mix) => rounds(name, [900 - 800 * at], { mix })),
+  );
+  const blocks = blocksOf(resultsOf(samples));
+  expect(Object.keys(blocks).slice(0, 2)).toEqual(["run", "tls-proxied"]);
+  expect(blocks["tls-batched"]?.replaceAll(/ +/g, " ")).toMatch(
+    /^\| calls\/s \| etcd, gRPC \| etcd, `etcd3` \|.*\| YCSB B \| 900 \| 100 \|/s,
   );
 });
 
@@ -114,9 +125,9 @@ test("the performance page has a marker for every block, and writing replaces wh
 
 test("the chart labels a bar with the median", () => {
   const samples = Object.values(NAMES).flatMap((name) =>
-    ["PUT", "GET", "YCSB A", "insert"].flatMap((mix) => rounds(name, [900, 1_000, 1_200], { mix })),
+    ["PUT", "GET", "YCSB A", "YCSB B"].flatMap((mix) => rounds(name, [900, 1_000, 1_200], { mix })),
   );
-  expect(chartOf(resultsOf(samples)).match(/>1,000</g)).toHaveLength(18);
+  expect(chartOf(resultsOf(samples)).match(/>1,000</g)).toHaveLength(24);
 });
 
 test("--part rejects an unknown name, and --write a partial run", () => {
