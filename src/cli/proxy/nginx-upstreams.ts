@@ -81,7 +81,7 @@ function groups(routes: readonly Route[], settings: Settings): readonly string[]
         : ["max_fails=1 fail_timeout=15s", "max_fails=0 backup"].flatMap((parameters) =>
             [own, partner].map((node) => server(node, parameters)),
           );
-    return `upstream first_${name} { zone kv ${ZONE_SIZE}; least_conn; ${servers.join(" ")} keepalive ${idleMax}; }`;
+    return `upstream first_${name} { zone kv ${ZONE_SIZE}; least_conn; ${servers.join(" ")} keepalive ${idleMax}; keepalive_requests 100000; }`;
   };
   const second = ({ name, own, retry }: Route): string => {
     // The first attempt may have failed at only one of its node's addresses.

@@ -23,6 +23,7 @@ export function nginxConfig(settings: ProxySettings): string {
 
 # ==== Settings ========================================================================================
 worker_processes auto;
+pcre_jit on;
 worker_shutdown_timeout ${duration(longReadTimeoutMs + 2_000)}; # ends change feed streams, which would block a reload forever
 error_log stderr error; # the locations turn it off, because the errors of a request quote its key
 pid nginx.pid; # relative to -p, like the temporary files
