@@ -7,6 +7,8 @@ export type Access = "read" | "write";
 
 /** What an adapter needs from its client beyond the public methods. */
 export interface AdapterHost {
+  /** Whether the client itself keeps the order of its calls on each key. */
+  readonly isOrdered: boolean;
   /** Runs `task` after the earlier tasks on the key, within the client's `timeoutMs` and `waitingMax`. */
   runInOrder<T>(key: string, access: Access, task: () => Promise<T>): Promise<T>;
   /** Like the client's `deletePrefix`, but only of the adapter's keys, and in their order. */

@@ -575,6 +575,7 @@ export class KvClient implements AsyncDisposable {
       : new CallOrder(limits, { now: MODULES.now, stalledSince: () => undefined });
     const { timeoutMs } = limits;
     return {
+      isOrdered: isOwn && limits.ordered,
       runInOrder: (path, access, task) => order.run([{ path, access }], { timeoutMs }, task),
       deletePrefix: (prefix, options, adapter) =>
         deletePrefix(prefix, options, { client, now: MODULES.now, sleep: MODULES.sleep, adapter }),

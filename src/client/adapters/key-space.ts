@@ -104,6 +104,11 @@ export class KeySpace {
     return task(this.#requests(key));
   }
 
+  /** @param value a string or bytes */
+  put(key: string, value: Value, options: PutOptions): Promise<void> {
+    return this.#order.put(idOf(key), () => this.#requests(key).put(value, options));
+  }
+
   /** Like {@link write}, but skipped if the next operation on the key is an overwrite that is already waiting. */
   overwrite(key: string, task: (requests: KeyRequests) => Promise<unknown>): Promise<void> {
     return this.#order.overwrite(idOf(key), () => task(this.#requests(key)));

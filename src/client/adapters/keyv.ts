@@ -82,7 +82,7 @@ export class KeyvQuorate {
     const ttlSeconds =
       typeof ttlMs === "number" && !Number.isNaN(ttlMs) ? clampedTtlSeconds(ttlMs) : undefined;
     this.#noteKey(key);
-    await this.#keys.overwrite(key, (requests) => requests.put(value, { ttlSeconds }));
+    await this.#keys.put(key, value, { ttlSeconds });
     return true;
   }
 

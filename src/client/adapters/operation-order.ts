@@ -22,7 +22,7 @@ interface Clearing extends KeyRange {
   readonly earlyDeletes: Map<string, Promise<unknown>>;
 }
 
-type Host = Pick<AdapterHost, "runInOrder" | "operations">;
+type Host = Pick<AdapterHost, "isOrdered" | "runInOrder" | "operations">;
 
 /** Limits the values that one place in a key's queue keeps in memory. */
 const COALESCED_MAX = 256;
@@ -43,6 +43,17 @@ export class OperationOrder {
     this.#deleteIfClearing(key);
     this.#overwrites.delete(key);
     return this.#enqueue(key, access, task);
+  }
+
+  /**
+   * An overwrite that makes one call, at once. A client that keeps the call order merges it with the gets and puts
+   * around it, so it need not wait for those here.
+   */
+  async put(key: string, task: () => Promise<unknown>): Promise<void> {
+    if (!this.#host.isOrdered) return this.overwrite(key, task);
+    this.#deleteIfClearing(key);
+    this.#overwrites.delete(key);
+    await this.#track("write", this.#host.runInOrder(key, "read", task));
   }
 
   /**

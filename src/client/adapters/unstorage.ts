@@ -65,7 +65,8 @@ export function quorateDriver(options: QuorateDriverOptions): QuorateDriver {
     const put = (requests: KeyRequests): Promise<unknown> =>
       requests.put(copy, { contentType, ttlSeconds });
     if (isStream(value) && !(value instanceof Blob)) await keys.stream(key, put);
-    else await (typeof value === "string" ? keys.overwrite(key, put) : keys.write(key, put));
+    else if (isStream(value)) await keys.write(key, put);
+    else await keys.put(key, copy, { contentType, ttlSeconds });
   };
   // unstorage calls these functions without `this`.
   return {

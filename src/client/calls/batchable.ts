@@ -12,6 +12,7 @@ import {
   type IncrementOptions,
   type PutOptions,
 } from "./call-options.ts";
+import { isVerbatim } from "./content.ts";
 import { textBytes } from "../text-bytes.ts";
 import { limitedOf, type IncrementResponse } from "./increment-call.ts";
 import type { EarlierAttempts } from "./increment-history.ts";
@@ -19,8 +20,6 @@ import type { WriteCall, Writing } from "./write-call.ts";
 
 /** A larger value gains little from a batch, and is cheaper as a request body than as JSON. */
 const VALUE_BYTES_MAX = 8 * 1024;
-/** Text that arrives as a header exactly as it does in JSON: HTTP trims a header, and rejects some characters. */
-const HEADER_TEXT = /^[!-~](?:[ -~]*[!-~])?$/;
 const SECONDS_LENGTH = "2000-01-01T00:00:00".length;
 
 type Key = string | Uint8Array;
@@ -131,10 +130,6 @@ export function batchableIncrement(
 /** A batch has no session, and its deadline starts when it is sent. */
 function isIndependent(options: GetOptions | PutOptions, timeoutMs: number): boolean {
   return options.session === undefined && options[SHARED_START] === undefined && timeoutMs > 0;
-}
-
-function isVerbatim(header: unknown): boolean {
-  return header === undefined || (typeof header === "string" && HEADER_TEXT.test(header));
 }
 
 /** As from a single request, the value is a Buffer, and its time is in whole seconds and not after the response's. */

@@ -29,6 +29,13 @@ export function contentOf(value: unknown, contentType?: string): Content {
   return { body: checkedText(jsonText(value)), contentType: contentType ?? JSON_TYPE };
 }
 
+/** Whether the text arrives as a header exactly as it is: HTTP trims a header, and rejects some characters. */
+export function isVerbatim(header: unknown): boolean {
+  return (
+    header === undefined || (typeof header === "string" && /^[!-~](?:[ -~]*[!-~])?$/.test(header))
+  );
+}
+
 export function isStream(value: unknown): value is Blob | AsyncIterable<unknown> {
   if (typeof value !== "object" || value === null) return false;
   return value instanceof Blob || Symbol.asyncIterator in value;

@@ -8,7 +8,7 @@ import {
   type DeleteOptions,
   type PutOptions,
 } from "./call-options.ts";
-import { contentOf } from "./content.ts";
+import { contentOf, isVerbatim } from "./content.ts";
 import { interpretWrite, type WriteResult } from "../responses/results.ts";
 import { targetOf } from "./target.ts";
 import { ANY_LEASE } from "../../core/version/strong/condition.ts";
@@ -51,15 +51,18 @@ export function putCall(key: Key, value: unknown, writing: Writing<PutOptions>):
   if (options.ifAbsent === true) call.headers["if-none-match"] = "*";
   if (options.ifAbsent === true || keepTtl !== undefined) call.overwrites &&= "maybe";
   if (call.overwrites === "always" && isMergeable(options)) {
-    const answersGets = options.w === undefined && options.durability === undefined;
-    call.mergeable = { op: "put", ttlSeconds, answersGets };
+    const { w, durability } = options;
+    const quorum = (w ?? durability) === undefined ? undefined : `${w} ${durability}`;
+    call.mergeable = { op: "put", ttlSeconds, quorum };
   }
   return call;
 }
 
 /** A put under the caller's own write id may have been applied long ago. */
 function isMergeable(options: PutOptions): boolean {
-  const { writeId, isRetry, session, lease, wait } = options;
+  const { writeId, isRetry, session, lease, wait, contentType, contentEncoding } = options;
+  if (!isVerbatim(contentType ?? undefined) || !isVerbatim(contentEncoding ?? undefined))
+    return false;
   const isInternal = options[SHARED_START] ?? options[RESTORE_START] ?? options[EXPIRES_BY];
   return (writeId ?? session ?? isInternal) === undefined && !isRetry && !lease && !wait;
 }

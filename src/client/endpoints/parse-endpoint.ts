@@ -1,5 +1,5 @@
 import { KvError } from "../../core/errors.ts";
-import { redactEntry } from "../../core/redact-url.ts";
+import { hasPasswordField, redactEntry } from "../../core/redact-url.ts";
 
 /** The TLS settings of a client. Whoever gives one expects encryption. */
 interface TlsSettings {
@@ -28,14 +28,16 @@ function originOf(text: string, all: readonly string[], tls: TlsSettings): strin
   const scheme = requiresTls(tls) ? "https" : "http";
   const withScheme = /^[a-z]+:\/\//i.test(text) ? text : `${scheme}://${text}`;
   const url = URL.canParse(withScheme) ? new URL(withScheme) : undefined;
+  const list = all.join(",");
+  // A connection string such as `HOST:1,password=x` would send its password to DNS as a host name.
   const plain =
+    !hasPasswordField(list) &&
     url !== undefined &&
     (url.protocol === "http:" || url.protocol === "https:") &&
     url.pathname === "/" &&
     url.search === "" &&
     url.hash === "" &&
     url.username === "";
-  const list = all.join(",");
   if (plain && url.protocol === "http:" && requiresTls(tls)) {
     throw new KvError(
       "option-invalid",
@@ -43,9 +45,10 @@ function originOf(text: string, all: readonly string[], tls: TlsSettings): strin
     );
   }
   if (plain) return url.origin;
-  const excess = list.includes("@")
-    ? "a user name or password, and pass a token in the option token (kv: --token-file)"
-    : "a path";
+  const excess =
+    list.includes("@") || hasPasswordField(list)
+      ? "a user name or password, and pass a token in the option token (kv: --token-file)"
+      : "a path";
   throw new KvError(
     "option-invalid",
     `'${redactEntry(text, list)}' is not an endpoint: use http://HOST:PORT without ${excess}`,

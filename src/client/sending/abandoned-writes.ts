@@ -41,10 +41,9 @@ interface Modules {
  * know the abandoned one's id. Suppose that a gateway holds `put(k, A)` back beyond its timeout, and `put(k, B)` is then
  * acknowledged: A would arrive as a new write, and replace B. Once the nodes know its id, they apply it no more.
  *
- * - If B replaces any value, A is **repeated** first. Otherwise B could depend on the value that A replaces: an `update`
- *   would lose what another client has written since A failed.
- * - Otherwise, or if the repeat does not get through, A is **cancelled**, which only a `strong` bucket can do. The other
- *   modes have no conditions, and in `siblings` a late write replaces no value that has a newer context.
+ * - A `strong` bucket **cancels** A, so that it is never applied unless it already has been.
+ * - The other modes cannot, so there A is **repeated**, but only if B is about to replace any value. Otherwise A could
+ *   destroy what another client has written since it failed.
  */
 export class AbandonedWrites {
   /** By path, the oldest first. */
@@ -115,13 +114,10 @@ export class AbandonedWrites {
     const timeoutMs = next.timeoutMs / 2;
     // The application's own retry needs no protection from itself.
     for (const write of writes.filter(({ writeId }) => !next.writeIds.includes(writeId))) {
+      const isKnown = await this.#cancel(path, write.writeId, timeoutMs);
       const isRecent = this.#modules.now() - write.sentAt < RETRY_HORIZON_MS;
-      const repeat = overwrites === "always" && isRecent ? write.repeat : undefined;
-      const failure = repeat && (await temporaryFailureOf(repeat(timeoutMs)));
-      if (repeat === undefined || failure !== undefined) {
-        const isKnown = await this.#cancel(path, write.writeId, timeoutMs);
-        if (!isKnown && failure !== undefined) throw failure;
-      }
+      if (!isKnown && overwrites === "always" && isRecent)
+        await write.repeat?.(timeoutMs).catch(throwIfTemporary);
       this.remove(path, write.writeId);
     }
   }
@@ -145,8 +141,7 @@ export class AbandonedWrites {
       timeoutMs,
       signal: undefined,
       interpret: refusalOf,
-    }).catch((thrown: unknown) => thrown);
-    if (isTemporary(error)) throw error;
+    }).catch(throwIfTemporary);
     if (!hasCode(error, "condition-unmet")) return hasCode(error, "write-id-reused");
     this.#cancelled.set(`${path} ${writeId}`, { writeId: mintWriteId(), until: now() + RECENT_MS });
     return true;
@@ -161,12 +156,8 @@ export class AbandonedWrites {
   }
 }
 
-async function temporaryFailureOf(repeated: Promise<unknown>): Promise<KvError | undefined> {
-  const error = await repeated.catch((thrown: unknown) => thrown);
-  return isTemporary(error) ? error : undefined;
-}
-
 /** A full disk refuses the late request too, and the next write may be the delete that frees space. */
-function isTemporary(error: unknown): error is KvError {
-  return error instanceof KvError && error.retry !== "no" && error.code !== "no-space";
+function throwIfTemporary(error: unknown): unknown {
+  if (error instanceof KvError && error.retry !== "no" && error.code !== "no-space") throw error;
+  return error;
 }

@@ -38,8 +38,8 @@ export type Mergeable =
   | {
       readonly op: "put";
       readonly ttlSeconds: number | null | undefined;
-      /** It has the bucket's W and durability, so a read would return it once it is acknowledged. */
-      readonly answersGets: boolean;
+      /** Its own W and durability, if any. Without them, a read would return it once it is acknowledged. */
+      readonly quorum: string | undefined;
     };
 
 /** One client call, which may take several attempts. */

@@ -7,7 +7,7 @@
 // - No call joins a put in flight. Suppose that the put has been applied, and another client has overwritten it and got
 //   its acknowledgement: a get that joined now would return a stale value.
 // - A superseded put never leaves the client. Otherwise its retry could undo the last one.
-// - A put is superseded only if the nodes would have accepted it. It has the same options as the last one, and is no
+// - A put is superseded only if the nodes would have accepted it. It has the options of the last one or another valid TTL, and is no
 //   larger than that one, or than a value that they have accepted for the key. Otherwise a get could return a value
 //   that the bucket does not allow.
 import { copyBytes } from "../../core/encoding/bytes.ts";
@@ -15,7 +15,7 @@ import { Buffer } from "../../core/encoding/native/buffer.ts";
 import { KvError } from "../../core/errors.ts";
 import { msOfTimestamp } from "../../core/hlc.ts";
 import { timestampOfEtag } from "../../core/version/etag.ts";
-import { ttlMsOf } from "../../core/version/version.ts";
+import { TTL_SECONDS_MAX, ttlMsOf } from "../../core/version/version.ts";
 import { readable } from "../responses/readable.ts";
 import { UNTYPED, type Found } from "../responses/reading.ts";
 import type { WriteResult } from "../responses/results.ts";
@@ -66,19 +66,23 @@ function startsMerge({ original, site }: Ticket): boolean {
 }
 
 function joins(put: Call<unknown>, { original: next, isAborted }: Ticket): boolean {
-  if (next.mergeable === undefined || isAborted) return false;
-  if (next.mergeable.op === "get") {
-    const answersGets = put.mergeable?.op === "put" && put.mergeable.answersGets;
-    return answersGets && next.timeoutMs >= put.timeoutMs;
-  }
-  // The target has W, durability and TTL.
+  const [one, other] = [put.mergeable, next.mergeable];
+  if (one?.op !== "put" || other === undefined || isAborted) return false;
+  if (other.op === "get") return one.quorum === undefined && next.timeoutMs >= put.timeoutMs;
   return (
-    next.target === put.target &&
+    other.quorum === one.quorum &&
+    (other.ttlSeconds === one.ttlSeconds ||
+      (isValidTtl(one.ttlSeconds) && isValidTtl(other.ttlSeconds))) &&
     next.timeoutMs === put.timeoutMs &&
     next.headers["content-type"] === put.headers["content-type"] &&
     next.headers["content-encoding"] === put.headers["content-encoding"] &&
     (next.batchable === undefined) === (put.batchable === undefined)
   );
+}
+
+/** A cache that writes with an absolute expiry has another TTL each time. */
+function isValidTtl(seconds: unknown): boolean {
+  return typeof seconds === "number" && seconds >= 1 && seconds <= TTL_SECONDS_MAX;
 }
 
 export function valueBytesOf({ body = "" }: Call<unknown>): number {
@@ -96,15 +100,16 @@ export function mergedResults(
   const written = value as Written;
   if (written.context !== undefined) return undefined;
   const { quorum } = written;
-  const times = timesOf(last.original, written);
-  const expiry = written.expiresAt !== undefined && { expiresAt: written.expiresAt };
   let put = last;
   let etag: string | undefined;
+  let times = timesOf(last.original, written);
   return members.map((member) => {
     if (member.original.mergeable?.op === "put") {
+      if (ttlOf(member.original) !== ttlOf(put.original)) times = timesOf(member.original, written);
       put = member;
       // No version has a superseded put's ETag, so a condition on it fails, as it would after the last put.
       etag = put === last ? written.etag : `"superseded:${put.original.writeId}"`;
+      const expiry = times.expiresAt !== undefined && { expiresAt: times.expiresAt };
       return put === last ? written : { etag, context: undefined, quorum, ...expiry };
     }
     const { body = "", headers, writeId } = put.original;
@@ -123,19 +128,23 @@ export function mergedResults(
   });
 }
 
+function ttlOf({ mergeable }: Call<unknown>): number | null | undefined {
+  return mergeable?.op === "put" ? mergeable.ttlSeconds : undefined;
+}
+
 /** As a read would report them. An ETag has its version's timestamp, from which a TTL counts. */
 function timesOf(
-  { mergeable }: Call<unknown>,
+  put: Call<unknown>,
   { etag = "", expiresAt }: Written,
 ): Pick<Found, "lastModified" | "expiresAt"> {
   const timestamp = timestampOfEtag(etag);
   if (timestamp === undefined) return { lastModified: undefined, expiresAt };
   const ms = msOfTimestamp(timestamp);
-  const ttlSeconds = mergeable?.op === "put" ? mergeable.ttlSeconds : undefined;
+  const ttlSeconds = ttlOf(put);
   const isoAt = (at: number): string => new Date(at).toISOString();
   return {
     lastModified: isoAt(ms - (ms % 1_000)),
-    expiresAt: expiresAt ?? (ttlSeconds ? isoAt(ms + ttlMsOf(Number(ttlSeconds))) : undefined),
+    expiresAt: ttlSeconds ? isoAt(ms + ttlMsOf(Number(ttlSeconds))) : expiresAt,
   };
 }
 

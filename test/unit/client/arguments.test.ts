@@ -27,6 +27,11 @@ test.each([
   expect(await typeErrorOf(() => new KvClient(options as never))).toContain(message);
 });
 
+test("a connection string is no list of endpoints, and its password is not shown", () => {
+  const open = () => new KvClient({ endpoints: "127.0.0.1:1,password=hunter2" });
+  expect(open).toThrow(/^(?!.*hunter2).*is not an endpoint/);
+});
+
 test("every method rejects an unknown option by name and sends nothing", async () => {
   await using node = await FakeNode.open(() => WRITTEN);
   await using client = new KvClient({ endpoints: node.url });

@@ -174,7 +174,7 @@ export class CallOrder {
   }
 
   /**
-   * Runs `task` in its turn on these distinct keys; synchronously if it need not wait. Its own calls must be unordered.
+   * Runs `task` in its turn on these distinct keys. Its own calls must be unordered.
    * @param hasFunction see {@link Position}
    * @throws KvError `overloaded`, `read-timeout` or `write-unavailable` if the task never started; the signal's reason
    */
@@ -193,8 +193,9 @@ export class CallOrder {
         reject(reason);
         if (place.state === "waiting") end();
       };
-      let execute = async (): Promise<void> => {
+      const execute = async (): Promise<void> => {
         try {
+          await turn.promise;
           signal?.throwIfAborted();
           resolve(await task());
           end();
@@ -203,16 +204,16 @@ export class CallOrder {
           end(error);
         }
       };
-      // In a promise job, because a long queue of tasks that fail at once would overflow the stack.
-      const onTurn = (): void => void Promise.resolve().then(execute);
+      // Every task starts in a promise job, so that tasks start in the order of their turns, each in its own context.
+      const turn = Promise.withResolvers<void>();
+      const onTurn = turn.resolve;
       const place = this.newPlace({ timeoutMs, onTurn, onStall: fail });
       place.hasFunction = hasFunction;
       for (const { path, access } of uses) this.claim(place, path, access);
       if (signal !== undefined) this.#bySignal.add(signal, fail);
-      if (this.enter(place)) return void execute();
-      // The task would otherwise run with the trace span and the scope of the call before it.
-      execute = AsyncLocalStorage.bind(execute);
-      if (this.waiting > this.#waitingMax) fail(overloaded(this.#waitingMax));
+      void execute();
+      if (this.enter(place)) onTurn();
+      else if (this.waiting > this.#waitingMax) fail(overloaded(this.#waitingMax));
     });
   }
 

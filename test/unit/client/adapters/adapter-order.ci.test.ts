@@ -117,15 +117,27 @@ test.each(Object.entries(ADAPTERS))(
   },
 );
 
-test("of several concurrent set() calls on one key, the Keyv adapter sends only the first and the last valid one", async () => {
+test.for([true, false])(
+  "of several concurrent set() calls on one key, the Keyv adapter sends only the last valid one (ordered: %s)",
+  async (ordered) => {
+    await using node = await FakeNode.open(storesValues());
+    await using client = new KvClient({ endpoints: [node.url], ordered });
+    const store = new KeyvQuorate({ client, bucket });
+    await store.set("other", "first");
+    const values = ["one", "two", "last", "v".repeat(2 ** 25)];
+    const sets = values.map((value) => store.set("k", value).catch(({ code }) => code));
+    expect(await Promise.all(sets)).toEqual([true, true, true, "value-too-large"]);
+    expect(node.requests.map(({ body }) => String(body))).toEqual(["first", "last"]);
+  },
+);
+
+test("the Keyv adapter's sets of one key, and the gets between them, take one request", async () => {
   await using node = await FakeNode.open(storesValues());
   await using client = new KvClient({ endpoints: [node.url] });
   const store = new KeyvQuorate({ client, bucket });
-  // "first" is sent at once. "last" replaces "skipped" in the queue. The fourth value is too large.
-  const values = ["first", "skipped", "last", "v".repeat(2 ** 25)];
-  const sets = values.map((value) => store.set("k", value).catch(({ code }) => code));
-  expect(await Promise.all(sets)).toEqual([true, true, true, "value-too-large"]);
-  expect(node.requests.map(({ body }) => String(body))).toEqual(["first", "last"]);
+  await store.set("other", "first");
+  const calls = ["1", "2"].flatMap((value) => [store.set("k", value), store.get("k")]);
+  expect([await Promise.all(calls), node.requests.length]).toEqual([[true, "1", true, "2"], 2]);
 });
 
 test("if the Keyv adapter merges set() calls into one request and it fails, all of those calls fail", async () => {

@@ -194,8 +194,10 @@ test("unstorage's raw values are copied before they wait for earlier writes of t
   await using client = new KvClient({ endpoints: [node.url] });
   const { setItemRaw } = quorateDriver({ client, bucket: "b" });
   const scratch = Buffer.alloc(1);
-  await Promise.all(["a", "b", "c"].map((letter) => setItemRaw("k", scratch.fill(letter))));
-  expect(bodiesOf(node)).toEqual(["a", "b", "c"]);
+  const sets = ["a", "b", "c"].map((letter) => setItemRaw("k", scratch.fill(letter)));
+  scratch.fill("z");
+  await Promise.all(sets);
+  expect(bodiesOf(node)).toEqual(["a", "c"]);
 });
 
 test("a private key in a buffer may be wiped once the client exists", () => {

@@ -22,6 +22,7 @@ function increment(
 /** Its tasks start in a later turn of the event loop, as if queued behind a request. */
 function delayedOrder(): OperationOrder {
   return new OperationOrder({
+    isOrdered: false,
     runInOrder: (_key, _access, task) => drain().then(task),
     operations: new Set(),
   });

@@ -8,10 +8,15 @@ import { mutantFlags } from "../../../support/build-of.ts";
 import { CLIENT_MUTANTS } from "../../../support/mutants/client.ts";
 import type { Report } from "./run.ts";
 
-const SEEDS = 40;
+/** A run ends at its first violation, which takes a mutant up to about 50 seeds. */
+const SEEDS = { correct: 60, mutant: 400 };
 
 async function reportOf(mutant?: string): Promise<Report> {
-  const script = [join(import.meta.dirname, "run.ts"), "1", `${SEEDS}`];
+  const script = [
+    join(import.meta.dirname, "run.ts"),
+    "1",
+    `${mutant ? SEEDS.mutant : SEEDS.correct}`,
+  ];
   const { stdout } = await promisify(execFile)(process.execPath, [
     ...mutantFlags(mutant),
     ...script,

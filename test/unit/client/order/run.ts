@@ -22,6 +22,15 @@ export interface Report {
 const BURSTS = 5;
 const WEIGHTED = CALLS.flatMap((entry) => Array.from({ length: entry[1] }, () => entry));
 
+/**
+ * A stale read shows only if other reads have seen the order of the writes around it. So one burst in three has mostly
+ * gets, spread over the time of a slow response.
+ */
+const MIXES = [
+  ...[1, 2].map(() => ({ calls: WEIGHTED, pausesMs: [0, 0, 0, 0, 0, 1, 4, 30, 100] })),
+  { calls: ["put", "get", "get"].map(callNamed), pausesMs: [10, 20, 30] },
+];
+
 const report: Report = {
   violations: [],
   counts: { calls: 0, succeeded: 0, unknown: 0, superseded: 0, lateRequests: 0 },
@@ -34,7 +43,12 @@ class History {
   readonly byKey = new Map<string, Operation[]>(KEYS.map((key) => [key, []]));
   #events = 0;
 
-  async call(kv: KvClient, client: number, [name, , call] = pick(WEIGHTED), key = pickKey()) {
+  async call(
+    kv: KvClient,
+    client: number,
+    [name, , call]: (typeof CALLS)[number],
+    key = pickKey(),
+  ) {
     const nth = this.#events++;
     const control = new AbortController();
     const abortMs = pick([0, 1, 3, 10, ...Array.from({ length: 36 }, () => undefined)]);
@@ -71,6 +85,10 @@ function shown(result: unknown): string {
   return typeof result === "string" ? result : "ok";
 }
 
+function callNamed(wanted: string): (typeof CALLS)[number] {
+  return CALLS.find(([name]) => name === wanted) as (typeof CALLS)[number];
+}
+
 function pickKey(): string {
   return pick([KEYS[0], KEYS[0], KEYS[1]]);
 }
@@ -102,17 +120,18 @@ async function injectFault(cluster: SimulatedCluster, gateway: Gateway): Promise
 }
 
 async function scenario(cluster: SimulatedCluster): Promise<History> {
-  const gateway = new Gateway();
+  using gateway = new Gateway();
   const history = new History();
   const clients = [0, 1, 2].map(() => new KvClient({ endpoints: cluster.endpoints }));
   // A client merges puts once a response has shown it the bucket's mode.
   for (const kv of clients) await kv.put("other", "", { bucket: BUCKET });
+  let mix = pick(MIXES);
   const burst = async (kv: KvClient, client: number): Promise<unknown> => {
     const calls: Promise<unknown>[] = [];
     for (let left = pick([2, 4, 8]); left > 0; left--) {
-      const ms = pick([0, 0, 0, 0, 0, 1, 4, 30, 100]);
+      const ms = pick(mix.pausesMs);
       if (ms > 0) await pause(ms);
-      calls.push(history.call(kv, client));
+      calls.push(history.call(kv, client, pick(mix.calls)));
     }
     return Promise.all(calls);
   };
@@ -120,11 +139,11 @@ async function scenario(cluster: SimulatedCluster): Promise<History> {
     const fault = pause(pick([0, 0, 3])).then(() => injectFault(cluster, gateway));
     await Promise.all([fault, ...clients.map(burst)]);
     await cluster.recover();
+    mix = pick(MIXES);
   }
   // Every late request has arrived by then.
   await pause(10_000);
-  const read = CALLS.find(([name]) => name === "get");
-  for (const key of KEYS) await history.call(clients[1] as KvClient, 1, read, key);
+  for (const key of KEYS) await history.call(clients[1] as KvClient, 1, callNamed("get"), key);
   report.counts.lateRequests += gateway.lateRequests;
   return history;
 }

@@ -52,6 +52,16 @@ test.for<[string, PutOptions]>([
   expect(values()).toEqual(["a", "b"]);
 });
 
+test("a get that is made while a put is in flight sees what another client has written since", async () => {
+  const { net, kv, store } = await open();
+  net.delayMs = () => 100;
+  const put = kv.put("k", "ours");
+  await net.pass(50);
+  store.apply({ op: "put", key: "k", value: "theirs", writeId: "theirs" });
+  const [read] = await net.run(Promise.all([kv.get("k"), put]));
+  expect(read.text()).toBe("theirs");
+});
+
 test("puts in a siblings bucket are not superseded", async () => {
   const { net, kv, sizes } = await open();
   net.serve = () => ({ ...WRITTEN, headers: { ...WRITTEN.headers, "kv-context": "c" } });
@@ -307,15 +317,17 @@ async function abandon({ net, kv, serve }: Awaited<ReturnType<typeof open>>) {
   return { error, arrive: () => serve(late as Arrival) };
 }
 
-test("a put that has timed out is repeated before the next put, which it then cannot undo", async () => {
+test("in a bucket that cannot cancel it, a put that has timed out is repeated before the next put", async () => {
   const opened = await open();
   const { arrive } = await abandon(opened);
+  opened.net.serve = (request) =>
+    request.method === "POST" ? problem("bucket-mode-unfit") : opened.serve(request);
   await opened.net.run(opened.kv.put("k", "next"));
   arrive();
   expect(opened.values()).toEqual(["late", "next"]);
 });
 
-test("it is cancelled before an update, which keeps another client's write, and its caller can still retry it", async () => {
+test("otherwise it is cancelled, which keeps another client's write, and its caller can still retry it", async () => {
   const opened = await open();
   const { net, kv, store, values } = opened;
   const { arrive, error } = await abandon(opened);

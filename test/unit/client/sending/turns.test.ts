@@ -75,6 +75,7 @@ test("aborted CallOrder calls reject immediately, but a task that is already run
   const abortable = () => queue.run("a", { ...WRITE, signal: control.signal }, taskLasting(30));
   const aborted = Promise.allSettled([abortable(), abortable()]);
   const next = queue.run("a", WRITE, taskLasting(1));
+  await vi.advanceTimersByTimeAsync(0);
   control.abort("cancelled");
   expect(await aborted).toMatchObject([{ reason: "cancelled" }, { reason: "cancelled" }]);
   // The next task starts at 30 ms: the first aborted task ran to its end, and the second never ran.
