@@ -84,7 +84,7 @@ export function addProxyConfig(program: KvCommand, shell: Shell): void {
     )
     .option(
       "--requests-max <COUNT>",
-      `requests in flight beyond which the proxy refuses a surge (default: ${REQUESTS_PER_NODE} per node, at least ${REQUESTS_PER_NODE * NODES_MIN})`,
+      `requests in flight beyond which the proxy refuses a surge (default: per node, ${REQUESTS_PER_NODE.nginx} for nginx and ${REQUESTS_PER_NODE.haproxy} for HAProxy, counting at least ${NODES_MIN} nodes)`,
       requestCount,
     )
     .option(

@@ -78,7 +78,6 @@ backend stream from front
     option allbackups
     retry-on conn-failure empty-response response-timeout 503 504
     http-request set-timeout server ${longTimeout}
-    http-request set-var(txn.last_event_id) req.fhdr(Last-Event-ID)
     ${FAILURE_EVENTS}
     acl own res.hdr(X-Own) event
     http-after-response set-status 200 if own

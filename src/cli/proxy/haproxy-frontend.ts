@@ -1,6 +1,18 @@
-import { FAILURE_REPLIES, rejection, SURGE_REFUSAL } from "./haproxy-problem.ts";
+import {
+  FAILURE_REPLIES,
+  rejection,
+  STREAM_REFUSAL,
+  SURGE_REFUSAL,
+  WAITING_REFUSAL,
+} from "./haproxy-problem.ts";
 import type { ProxySettings } from "./settings.ts";
-import { LEASE_TYPE, LOCK_METHODS, UNCOUNTED_COMMENT, UNCOUNTED_TARGET } from "./surge-limit.ts";
+import {
+  LEASE_TYPE,
+  LOCK_METHODS,
+  UNCOUNTED_COMMENT,
+  UNCOUNTED_TARGET,
+  WAITING_TARGET,
+} from "./surge-limit.ts";
 import { WRITE_METHODS } from "../../core/key-operations.ts";
 
 /** The side that faces clients: ids, routes, limits and HAProxy's own errors. */
@@ -20,6 +32,8 @@ frontend public from front
     acl transaction path /v1/transaction
     acl replication path_reg ^/v1/mirrors/[a-z0-9][a-z0-9._-]*/replication$
     acl reading_post path_reg ^/v1/(transaction/read|mirrors/[a-z0-9][a-z0-9._-]*/replication)$
+    # Only a node refuses such a request, with 413 or 429. HAProxy before 3.0 would not read the rest of the body, so
+    # a client that is still sending would get a reset instead of the response.
     acl large req.body_size gt 1048576
     acl large req.body_len gt 1048576
     acl has_write_id req.fhdr(KV-Write-Id) -m len ge 1
@@ -68,6 +82,8 @@ ${ROUTES}
 
 backend requests from front
     stick-table type integer size 1 store conn_cur
+backend waiting from front
+    stick-table type integer size 1 store conn_cur
 backend bursts from front
     stick-table type integer size 1 store http_req_rate(1m)`;
 }
@@ -94,7 +110,6 @@ const DEFAULTS = `defaults front
     http-error ${rejection("request-invalid", "HAProxy could not parse the request")}
     http-error ${rejection("route-not-found", "HAProxy proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, /v1/mirrors/{bucket}/replication, /v1/batch, /v1/transaction, /v1/transaction/read and /v1/errors/{code}")}
     http-error ${rejection("request-timeout", "the headers must arrive within 10 s, the body within 60 s")}
-    http-error ${rejection("value-too-large", "HAProxy accepts at most 1 MiB for a value and 4 MiB for a batch or transaction")}
     ${FAILURE_REPLIES}`;
 
 const ROUTES = String.raw`    # ---- routes --------------------------------------------------------------------------------------
@@ -107,7 +122,6 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
     http-request deny deny_status 404 unless batch || transaction || reading_post || { path_beg /v1/kv/ /v1/kv64/ /v1/changes/ /v1/errors/ }
     http-request deny deny_status 404 if { url -m reg -i ^[^?]*\?(.*&)?(e|%65)(x|%78)(p|%70)(l|%6c)(a|%61)(i|%69)(n|%6e)(=|&|$) }
     http-request deny deny_status 400 unless { req.hdr(Host) -m found } || HTTP_1.0
-    http-request deny deny_status 413 if large !batch !transaction || { req.body_size gt 4194304 }
 
     # The long timeout applies to a "timeout" above 2,400 ms (the TypeScript client's default), and to one that is not
     # a plain number, because a node may still parse it as one. If the node cannot, it rejects the request immediately.
@@ -116,6 +130,7 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
     # It also applies to a change feed stream, on which nodes send something at least every 15 s.
     http-request set-var(txn.stream) bool(true) if { path_beg /v1/changes/ } { req.hdr(Accept) -m sub -i text/event-stream }
     http-request set-var(txn.patient) bool(true) if { var(txn.stream) -m bool }
+    http-request set-var(txn.last_event_id) req.fhdr(Last-Event-ID) if { var(txn.stream) -m bool }
 
     # The other site of a mirror polls several times a second, so only its failures are logged. Its POST only reads.
     http-request set-var(txn.patient) bool(true) if replication
@@ -141,9 +156,15 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
     http-request set-var(txn.counted) bool(true) unless uncounted || conditional { method ${LOCK_METHODS.join(" ")} }
     acl counted var(txn.counted) -m bool
     acl full int(1),table_conn_cur(requests) ge "$KV_REQUESTS_MAX"
-    http-request return ${SURGE_REFUSAL} if counted full { int(1),table_http_req_rate(bursts) ge "$KV_BURST_MAX" }
+    http-request return ${SURGE_REFUSAL} if counted full !large { int(1),table_http_req_rate(bursts) ge "$KV_BURST_MAX" }
     http-request track-sc1 int(1) table bursts if counted full
     http-request track-sc1 int(1) table requests if counted # unless the previous rule has taken sc1
+    # Requests that wait on purpose must leave connections for the others.
+    acl waiting url -m reg '${WAITING_TARGET}'
+    acl crowded int(1),table_conn_cur(waiting) ge "$KV_WAITING_MAX"
+    http-request return ${STREAM_REFUSAL} if waiting crowded { var(txn.stream) -m bool } { method GET }
+    http-request return ${WAITING_REFUSAL} if waiting crowded !large !{ method OPTIONS }
+    http-request track-sc1 int(1) table waiting if waiting
     # Idle connections must not keep out the clients that wait to be accepted.
     http-after-response set-header Connection close if { fe_conn ge "$KV_CLIENTS_MAX" }
 

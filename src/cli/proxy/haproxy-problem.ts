@@ -16,11 +16,13 @@ export function rejection(code: ErrorCode, detail: string): string {
   return `status ${status} ${reply(problemJson(code, detail, { outcome, retry }))}`;
 }
 
-const REFUSAL_JSON = problemJson("overloaded", refusalDetail("HAProxy"), ERRORS.overloaded).replace(
-  /\}$/,
-  `,"retryAfterMs":${1_000 * RETRY_AFTER_SECONDS}}`,
-);
-export const SURGE_REFUSAL: string = `status 429 ${reply(REFUSAL_JSON)} hdr Retry-After ${RETRY_AFTER_SECONDS}`;
+const WAITING_DETAIL =
+  "HAProxy has reached its limit of long polls, waits for locks and change feeds (KV_WAITING_MAX); retry later";
+
+export const SURGE_REFUSAL: string = refusal(refusalDetail("HAProxy"));
+export const WAITING_REFUSAL: string = refusal(WAITING_DETAIL);
+/** Any other status would close an EventSource permanently. */
+export const STREAM_REFUSAL: string = `status 200 ${eventReply(refusalJson(WAITING_DETAIL))} hdr Cache-Control no-store`;
 
 const ATTEMPT_ADVICE = { outcome: "%[var(txn.outcome)]", retry: "%[var(txn.retry)]" };
 const CLOSED_DETAIL =
@@ -36,9 +38,22 @@ export const FAILURE_REPLIES: string = FAILURES.map(([status, code, cause]): str
 
 export const FAILURE_EVENTS: string = FAILURES.map(([status, code, cause]): string => {
   const json = problemJson(code, detailOf(cause), { outcome: "not-applied", retry: "after" });
-  const event = String.raw`"retry: 1000\nid: %[var(txn.last_event_id)]\nevent: problem\ndata: "'${json}'\n\n`;
-  return `http-error status ${status} content-type text/event-stream lf-string ${event} hdr KV-Request-Id ${REQUEST_ID} hdr X-Own event`;
+  return `http-error status ${status} ${eventReply(json)}`;
 }).join("\n    ");
+
+function refusal(detail: string): string {
+  return `status 429 ${reply(refusalJson(detail))} hdr Retry-After ${RETRY_AFTER_SECONDS}`;
+}
+
+function refusalJson(detail: string): string {
+  const json = problemJson("overloaded", detail, ERRORS.overloaded);
+  return `${json.slice(0, -1)},"retryAfterMs":${1_000 * RETRY_AFTER_SECONDS}}`;
+}
+
+function eventReply(json: string): string {
+  const event = String.raw`"retry: 1000\nid: %[var(txn.last_event_id)]\nevent: problem\ndata: "'${json}'\n\n`;
+  return `content-type text/event-stream lf-string ${event} hdr KV-Request-Id ${REQUEST_ID} hdr X-Own event`;
+}
 
 function detailOf(cause: string): string {
   return `in the last attempt of HAProxy, the node ${cause}`;

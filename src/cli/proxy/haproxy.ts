@@ -6,15 +6,18 @@ import { connectTimeout, duration, type ProxySettings } from "./settings.ts";
 import { surgeLimitOf } from "./surge-limit.ts";
 
 const CLIENTS_MIN = 1_000;
+/** The connections that requests which wait on purpose cannot take. */
+const RESERVED_CLIENTS = 100;
 
 /** A complete haproxy.cfg: the settings, then the rules, which read them from variables. */
 export function haproxyConfig(settings: ProxySettings): string {
   const { command, readTimeoutMs, longReadTimeoutMs } = settings;
   // Less than the inner hop's two attempts to connect, so that hung nodes cause a 504, and not a 502.
   const connectingMs = settings.upstreamTls === undefined ? 500 : 2_000;
-  const { requestsMax, budgetPerMinute } = surgeLimitOf(settings);
+  const { requestsMax, budgetPerMinute } = surgeLimitOf(settings, "haproxy");
   // The connections beyond the limit carry refusals, and requests that wait on purpose.
   const clientsMax = Math.max(CLIENTS_MIN, Math.ceil(1.25 * requestsMax));
+  const waitingMax = clientsMax - RESERVED_CLIENTS;
   return `# HAProxy 2.6 or later in front of Quorate: docs/operate/proxies.md.
 # To change the nodes, TLS or timeouts, generate this file again:
 #
@@ -28,6 +31,7 @@ global
     setenv KV_ATTEMPT_TIMEOUT ${duration(readTimeoutMs + connectingMs)} # KV_READ_TIMEOUT, plus the time to connect
     setenv KV_REQUESTS_MAX ${requestsMax} # requests in flight, beyond which a surge is refused
     setenv KV_BURST_MAX ${budgetPerMinute} # requests a minute that may pass beyond that limit
+    setenv KV_WAITING_MAX ${waitingMax} # long polls, waits for locks and change feeds; keep it below KV_CLIENTS_MAX
     setenv KV_CLIENTS_MAX ${clientsMax} # connections; further ones wait to be accepted
     maxconn ${4 * clientsMax} # four times KV_CLIENTS_MAX, for inner and idle connections: two file descriptors each (ulimit -n)
     no strict-limits # under a lower ulimit -n, start with a warning

@@ -1,6 +1,6 @@
 import { dnsSteps, hasNamedGroups, hasThirdNode, resolvesPerRequest } from "./nginx-upstreams.ts";
 import { duration, isName, type ProxySettings } from "./settings.ts";
-import { surgeLimitOf } from "./surge-limit.ts";
+import { SHORT_QUEUES, surgeLimitOf, type SurgeLimit } from "./surge-limit.ts";
 
 /** A named location that sends the request to a node. */
 interface Attempt {
@@ -18,8 +18,11 @@ export function nginxAttempts(settings: ProxySettings): string {
   const hasNames = settings.nodes.some(isName);
   const longTimeout = `proxy_read_timeout ${duration(settings.longReadTimeoutMs)};`;
   const at = (attempt: Attempt): string => locationsOf(attempt, settings);
-  const { requestsMax, queueMax } = surgeLimitOf(settings);
-  const limit = [`limit_conn kv_requests ${requestsMax};`, "error_page 418 = @queue;"];
+  const surgeLimit = surgeLimitOf(settings, "nginx");
+  const limit = [
+    `limit_conn kv_requests ${surgeLimit.requestsMax};`,
+    "error_page 418 = @$kv_queue;",
+  ];
   const first = (
     name: string,
     directives: readonly string[],
@@ -46,13 +49,8 @@ ${resolvesPerRequest(settings) ? WITHOUT_GROUPS : WITH_GROUPS}
         # A batch without a write id gets one attempt. Only an address that cannot be reached is skipped.
         ${first("once", [longTimeout, "proxy_next_upstream error;"])}
         # A request beyond limit_conn waits here, and passes at a steady rate. A surge fills the queue, and its excess gets 429.
-        location @queue {
-            limit_req zone=kv_queue burst=${queueMax};
-            limit_req_status 429;
-            error_page 429 /problem;
-            root /dev/null;
-            try_files /none @$kv_handler;
-        }
+        # So does a request that would wait for most of its ?timeout=: if its client gave up, the outcome would be unknown.
+        ${queues(surgeLimit)}
 
         # ---- second attempt --------------------------------------------------------------------------${hasNames ? EVERY_ADDRESS : ""}
         ${retries("", [], settings).map(at).join("\n        ")}
@@ -61,6 +59,25 @@ ${resolvesPerRequest(settings) ? WITHOUT_GROUPS : WITH_GROUPS}
         # ---- third attempt ---------------------------------------------------------------------------
         ${thirdAttempts("", [], settings).map(at).join("\n        ")}
         ${thirdAttempts("_long", [longTimeout], settings).map(at).join("\n        ")}`;
+}
+
+/** They share one zone, and so one queue. Each admits a request only while that is shorter than its `burst`. */
+function queues({ queueMax, dequeuedPerSecond }: SurgeLimit): string {
+  const short = SHORT_QUEUES.map(({ name, waitMs }) => ({
+    name,
+    length: Math.ceil((dequeuedPerSecond * waitMs) / 1_000),
+  }));
+  return [{ name: "queue", length: queueMax }, ...short]
+    .map(
+      ({ name, length }) => `location @${name} {
+            limit_req zone=kv_queue burst=${length};
+            limit_req_status 429;
+            error_page 429 /problem;
+            root /dev/null;
+            try_files /none @$kv_handler;
+        }`,
+    )
+    .join("\n        ");
 }
 
 function retries(
@@ -74,6 +91,7 @@ function retries(
     target: "second",
     directives: [
       ...timeout,
+      "if ($kv_is_over_budget) { return 504; }",
       "set $kv_attempt $kv_attempt_again;",
       "limit_req zone=kv_retries burst=200 nodelay;",
       ...(settings.nodes.some(isName) ? everyAddress(settings) : []),

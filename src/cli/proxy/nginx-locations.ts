@@ -1,17 +1,17 @@
 import { nginxAttempts } from "./nginx-attempts.ts";
 import type { ProxySettings } from "./settings.ts";
 
-const NO_ERROR_LOG = "error_log /dev/null;";
+/**
+ * nginx has no setting that leaves the request line out of an error. But it puts the server's name first, and truncates
+ * the line at 2,048 bytes (OpenResty at 4,096). A parameter must be shorter than 4,096 bytes.
+ */
+const SERVER_NAME = "quorate".padEnd(4_050);
 
 /** Routing, retries and nginx's own errors: the body of the `server` block. */
 export function nginxLocations(settings: ProxySettings): string {
-  // nginx appends the request line to every error of a request. The server keeps its log, which also gets the errors
-  // of accepting connections, such as "worker_connections are not enough".
-  return locations(settings).replaceAll(/^ *location .* \{$/gm, `$&\n            ${NO_ERROR_LOG}`);
-}
-
-function locations(settings: ProxySettings): string {
-  return String.raw`        merge_slashes off; # a//b and a/b are different keys
+  return String.raw`        # Keeps keys out of the error log: nginx quotes the request after this name, and truncates long lines.
+        server_name "${SERVER_NAME}";
+        merge_slashes off; # a//b and a/b are different keys
 
         recursive_error_pages on; # a retry may end in a problem document
         error_page 400 404 405 413 414 502 504 /problem;
@@ -34,7 +34,7 @@ function locations(settings: ProxySettings): string {
         # "mirror" reads it as a side effect. nginx then finds no file to serve, which leads on to the attempt.
         location @body {
             mirror /healthz;
-            root /dev/null;
+            root /dev/null/$server_name; # an error would quote the path, which ends with the key
             log_not_found off;
             error_page 404 405 = @$kv_handler;
             error_page 400 413 /problem;

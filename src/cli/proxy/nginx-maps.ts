@@ -8,6 +8,7 @@ import {
   LOCK_METHODS,
   refusalDetail,
   RETRY_AFTER_SECONDS,
+  SHORT_QUEUES,
   surgeLimitOf,
   UNCOUNTED_COMMENT,
   UNCOUNTED_TARGET,
@@ -104,7 +105,7 @@ const REQUEST_MAPS = String.raw`    # ---- request classification --------------
         default $kv_handler;
     }
     # HTTP/1.0 needs no Host header, but the request to the node does.
-    map $host $kv_host {
+    map $http_host $kv_host {
         "" localhost;
         default $host;
     }
@@ -188,14 +189,22 @@ const RETRY_BUDGET = String.raw`    # One partitioned node returns a few 504s, b
         "~^(write|batch)\|.*504\|.*\d$" writes;
     }
     limit_req_zone $kv_retry_budget zone=kv_retries:1m rate=10r/s;
-    limit_req_status 504;`;
+    limit_req_status 504;
+    # nginx applies limit_req only once to a request, so a write that was queued cannot use the budget, and gets no such retry.
+    map "$kv_retry_budget $limit_req_status" $kv_is_over_budget {
+        "~^writes ." 1;
+    }`;
 
 function surgeMaps(settings: ProxySettings): string {
-  const { dequeuedPerSecond } = surgeLimitOf(settings);
+  const { dequeuedPerSecond } = surgeLimitOf(settings, "nginx");
   return String.raw`    # ---- surges --------------------------------------------------------------------------------------
     limit_conn_zone $kv_counted zone=kv_requests:1m;
     limit_conn_status 418; # not 429, which a node sends too
     limit_req_zone $kv_counted zone=kv_queue:1m rate=${dequeuedPerSecond}r/s;
+    map $arg_timeout $kv_queue {
+        ${SHORT_QUEUES.map(({ name, timeouts }) => `"~^0*${timeouts}$" ${name};`).join("\n        ")}
+        default queue;
+    }
     ${UNCOUNTED_COMMENT}
     map $request_uri $kv_counted {
         "~${UNCOUNTED_TARGET}" "";

@@ -11,10 +11,13 @@ import {
 } from "./settings.ts";
 import { surgeLimitOf } from "./surge-limit.ts";
 
+const OPEN_FILES = 1_024;
+
 export function nginxConfig(settings: ProxySettings): string {
   const { command, nodes, readTimeoutMs, longReadTimeoutMs, isOldNginx = false } = settings;
   const oldest =
     !isOldNginx && nodes.some((node) => usesDns(node, settings)) ? RESOLVING_NGINX : "1.22";
+  const connections = 4_096 + surgeLimitOf(settings, "nginx").queueMax;
   return `# nginx ${oldest} or later in front of Quorate: docs/operate/proxies.md.
 # To change the nodes, TLS or timeouts, generate this file again:
 #
@@ -23,13 +26,14 @@ export function nginxConfig(settings: ProxySettings): string {
 
 # ==== Settings ========================================================================================
 worker_processes auto;
+worker_rlimit_nofile ${connections + OPEN_FILES}; # worker_connections, plus logs and buffered bodies; at most ulimit -Hn
 pcre_jit on;
 worker_shutdown_timeout ${duration(longReadTimeoutMs + 2_000)}; # ends change feed streams, which would block a reload forever
-error_log stderr error; # the locations turn it off, because the errors of a request quote its key
+error_log stderr error;
 pid nginx.pid; # relative to -p, like the temporary files
 
 events {
-    worker_connections ${4_096 + surgeLimitOf(settings).queueMax}; # two per request, one while it is queued; the process needs that many file descriptors (ulimit -n)
+    worker_connections ${connections}; # two per request, one while it is queued
 }
 
 http {
@@ -51,6 +55,7 @@ http {
 
     server {
         ${listenLines(settings).join("\n        ")}
+        error_log stderr crit; # nginx's own failures. With "error", it also says why each attempt on a node has failed.
 
         # ==== Rules: nothing below needs editing ======================================================
 ${nginxLocations(settings)}

@@ -77,7 +77,10 @@ async function generateLogs(): Promise<ReadonlyMap<string, string>> {
   const upstreams = [n1, n2, n3].map(({ url }) => new URL(url).host) as [string, string, string];
   const nginx = await startProxy(NGINX, {
     upstreams,
-    edits: [["error_log /dev/null;", "all", ""]],
+    edits: [
+      ["stderr crit;", 1, "stderr error;"],
+      ['server_name "', 1, '# "'],
+    ],
   });
   onTestFinished(() => nginx.stop());
   const haproxy = await startProxy(HAPROXY, { upstreams });
@@ -123,7 +126,7 @@ async function generateLogs(): Promise<ReadonlyMap<string, string>> {
   await send(nginx.url, "no-node");
   // Wait until each proxy has logged three requests.
   await Promise.all([nginx.accessLog(3), haproxy.accessLog(3)]);
-  // With the locations' error log turned on, nginx quotes the URL, so the shipper has a key to redact.
+  // Without the generated server name, nginx quotes the URL, so the shipper has a key to redact.
   await eventually(async () => expect(await nginx.output()).toContain(KEY));
   return new Map([
     ...[n1, n2, n3].map((node) => [node.id, node.log()] as const),

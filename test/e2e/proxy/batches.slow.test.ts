@@ -24,17 +24,14 @@ function writeIdsAndAttempts(forwarded: readonly ReceivedRequest[]): unknown[][]
 // `start(handler)` runs the proxy in front of `size` stubs, and `forwarded` lists the requests that they received. A
 // handler gets the attempt number `nth`, and returns a response, "reset" (the connection) or "hang".
 describeEachProxyAndSize("batches", ({ program, size, start }) => {
-  test("a batch of 4 MiB is forwarded unchanged, and one byte more is rejected", async () => {
+  test("a batch of 4 MiB is forwarded unchanged, and nginx rejects one byte more", async () => {
     const { port, forwarded } = await start(() => BATCH_RESPONSE);
     const large = { ...BATCH, port, target: "/v1/batch?timeout=5000", body: "x".repeat(4 * MiB) };
     expect(await send(large)).toMatchObject(BATCH_RESPONSE);
     expect(forwarded.map(({ target }) => target)).toEqual([large.target]);
     expect(forwarded[0]?.body.equals(Buffer.from(large.body))).toBe(true);
-    const larger = await send({ ...large, body: `${large.body}x` }).catch((error: unknown) => {
-      // HAProxy may close the connection while the client is still sending.
-      if (program === NGINX) throw error;
-    });
-    if (larger !== undefined) expectProblem(larger, "value-too-large");
+    if (program !== NGINX) return;
+    expectProblem(await send({ ...large, body: `${large.body}x` }), "value-too-large");
     expect(forwarded).toHaveLength(1);
   });
 

@@ -67,7 +67,9 @@ describeEachProxy("a page of another origin", (program) => {
     for (const node of nodes) await node.close();
     for (const [status, request] of [
       [404, { target: "/metrics" }],
-      [413, { body: Buffer.alloc((program.program === "nginx" ? 4 : 1) * 1024 * 1024 + 1) }],
+      ...(program.program === "nginx"
+        ? [[413, { body: Buffer.alloc(4 * 1024 * 1024 + 1) }] as const]
+        : []),
       [502, {}],
       [502, { method: "GET" }],
     ] as const) {

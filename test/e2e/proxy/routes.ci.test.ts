@@ -252,10 +252,14 @@ describeEachProxy("blocked and locally handled requests", (program) => {
 });
 
 describeEachProxy("limits and malformed requests", (program) => {
-  // nginx enforces only the 4 MiB limit of a batch. The node rejects values between 1 and 4 MiB (releases.slow.test.ts).
-  const tooLarge = (program === NGINX ? 4 * MiB : MiB) + 1;
+  // nginx enforces only the 4 MiB limit of a batch. The node rejects all other large bodies (releases.slow.test.ts).
+  const tooLarge = 4 * MiB + 1;
+  const expectTooLarge = (response: RawResponse, forwarded: readonly unknown[]): void => {
+    if (program === NGINX) expectProblem(response, "value-too-large", { writeId: "w-1" });
+    expect(forwarded).toHaveLength(program === NGINX ? 1 : 2);
+  };
 
-  test("a value of 1 MiB is forwarded, and one above the proxy's limit gets 413", async () => {
+  test("a value of 1 MiB is forwarded, and only nginx itself rejects one above 4 MiB", async () => {
     const { port, forwarded } = await startProxyWithStubs(program, () => NO_CONTENT);
     const value = Buffer.alloc(MiB, "v");
     const atLimit = await send({ port, method: "PUT", target: KEY_PATH, body: value });
@@ -270,11 +274,10 @@ describeEachProxy("limits and malformed requests", (program) => {
       headers,
       body: Buffer.alloc(tooLarge, "v"),
     });
-    expectProblem(overLimit, "value-too-large", { writeId: "w-1" });
-    expect(forwarded).toHaveLength(1);
+    expectTooLarge(overLimit, forwarded);
   });
 
-  test("a chunked value of 1 MiB is forwarded, and one above the proxy's limit gets 413", async () => {
+  test("a chunked value of 1 MiB is forwarded, and only nginx itself rejects one above 4 MiB", async () => {
     const { port, forwarded } = await startProxyWithStubs(program, () => NO_CONTENT);
     const chunked = (length: number): string =>
       `PUT ${KEY_PATH} HTTP/1.1\r\nKV-Write-Id: w-1\r\n${CHUNKED}` +
@@ -282,8 +285,7 @@ describeEachProxy("limits and malformed requests", (program) => {
     expect(await sendBytes({ port, bytes: chunked(MiB) })).toMatchObject({ status: 204 });
     expect(forwarded[0]?.body).toHaveLength(MiB);
     const overLimit = await sendBytes({ port, bytes: chunked(tooLarge) });
-    expectProblem(overLimit, "value-too-large", { writeId: "w-1" });
-    expect(forwarded).toHaveLength(1);
+    expectTooLarge(overLimit, forwarded);
   });
 
   test.each([
@@ -362,6 +364,17 @@ describe.skipIf(!needs(NGINX.program))("nginx: access log", () => {
     expect(other).toMatchObject({ method: "GET", path: "/metrics", status: "404" });
     await send({ port, target: "/v1/changes/b?prefix=secret" });
     expect((await proxy.accessLog(3))[2]).toMatchObject({ method: "GET", path: "/v1/changes/b" });
+  });
+
+  test("with the level error, says why an attempt failed, but not its key", async () => {
+    const { proxy, port } = await startProxyWithStubs(NGINX, () => "reset", {
+      edits: [["stderr crit;", 1, "stderr error;"]],
+    });
+    await send({ port, method: "PUT", target: "/v1/kv/b/secret" });
+    await send({ port, method: "POST", target: "/v1/kv/b/secret/", body: "v".repeat(100_000) });
+    await proxy.accessLog(2);
+    await expect.poll(() => proxy.output()).toContain("while reading response header");
+    expect(await proxy.output()).not.toContain("secret");
   });
 
   test("logs a write that failed twice with its original method and both upstream statuses", async () => {

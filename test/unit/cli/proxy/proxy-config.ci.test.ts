@@ -28,16 +28,19 @@ function attemptsOf(text: string): readonly (readonly string[])[] {
 }
 
 test.each([
-  ["-e a:1", 1_050],
-  ["-e a:1,a:2,a:3,a:4,a:5", 1_750],
-  ["-e a:1 --requests-max 64", 64],
-])("with %s, both proxies limit a surge to %i requests", async (flags, limit) => {
-  const [nginx, haproxy] = await Promise.all(
-    ["nginx", "haproxy"].map((proxy) => proxyConfig(`${proxy} ${flags}`)),
-  );
-  expect(nginx?.stdout.toString()).toContain(`limit_conn kv_requests ${limit};`);
-  expect(haproxy?.stdout.toString()).toContain(`setenv KV_REQUESTS_MAX ${limit} `);
-});
+  ["-e a:1", 300, 1_050],
+  ["-e a:1,a:2,a:3,a:4,a:5", 500, 1_750],
+  ["-e a:1 --requests-max 64", 64, 64],
+])(
+  "with %s, nginx limits a surge to %i requests, and HAProxy to %i",
+  async (flags, ofNginx, ofHaproxy) => {
+    const [nginx, haproxy] = await Promise.all(
+      ["nginx", "haproxy"].map((proxy) => proxyConfig(`${proxy} ${flags}`)),
+    );
+    expect(nginx?.stdout.toString()).toContain(`limit_conn kv_requests ${ofNginx};`);
+    expect(haproxy?.stdout.toString()).toContain(`setenv KV_REQUESTS_MAX ${ofHaproxy} `);
+  },
+);
 
 describe("nginx's upstream groups", () => {
   test.each([3, 4, 7, 64])(
