@@ -1,6 +1,5 @@
 import type { KvClient, Value } from "../client.ts";
 import { copyOfValue } from "../calls/copies.ts";
-import { isStream } from "../calls/content.ts";
 import {
   checkTtlOption,
   KeySpace,
@@ -9,7 +8,7 @@ import {
   type KeyRequests,
 } from "./key-space.ts";
 import type { AdapterKind } from "./ownership.ts";
-import { TEXT_TYPE } from "../calls/content.ts";
+import { isStream, TEXT_TYPE } from "../calls/content.ts";
 import { UNTYPED } from "../responses/reading.ts";
 
 const UNSTORAGE: AdapterKind = {

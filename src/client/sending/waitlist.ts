@@ -67,7 +67,8 @@ export class Waitlist<T extends Waiting> {
     let next = Infinity;
     this.#schedule(Infinity);
     // The end of one item may end the wait of others.
-    for (const entry of [...this.#items]) {
+    const entries = Array.from(this.#items);
+    for (const entry of entries) {
       const { item } = entry;
       if (item.waitlistEntry !== entry) continue;
       const deadline = deadlineOf(item, now);

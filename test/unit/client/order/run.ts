@@ -70,7 +70,7 @@ class History {
       this.byKey.get(its)?.push({
         ...effect,
         ...(isUnapplied && { apply: () => false }),
-        name: `${name} (${ended.status === "fulfilled" ? shown(ended.value) : isAborted ? "aborted" : error})`,
+        name: `${name} (${ended.status === "fulfilled" ? shown(ended.value) : isAborted ? "aborted" : String(error)})`,
         client,
         nth,
         endedAt,

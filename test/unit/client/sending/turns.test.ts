@@ -18,7 +18,7 @@ const LONG_ENOUGH_MS = 60_000;
 beforeEach(() => void vi.useFakeTimers({ now: 0, toFake: ["setTimeout", "clearTimeout", "Date"] }));
 afterEach(() => void vi.useRealTimers());
 
-function newQueue(waitingMax = 10_000, stalledSince: number | undefined = undefined) {
+function newQueue(waitingMax = 10_000, stalledSince?: number) {
   const order = new CallOrder(
     { waitingMax },
     { now: () => Date.now(), stalledSince: () => stalledSince },
