@@ -339,7 +339,7 @@ export class KvClient implements AsyncDisposable {
     const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
     const run = () => this.#updates.run(key, merge, options, timeoutMs);
     const subject = subjectOf("update", key, options);
-    return this.#failures.naming(subject, () => this.#sender.operation(run));
+    return this.#failures.naming(subject, () => this.#sender.limitedOperation(run));
   }
 
   /** Starts a transaction on keys of `strong` buckets: add checks and writes, and then call `commit`. */

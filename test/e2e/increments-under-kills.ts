@@ -8,7 +8,7 @@ const CLIENTS = 10;
 const KILLS = 3;
 /** Acknowledged increments to wait for before each kill and each restart. */
 const INCREMENTS = 30;
-const LONG_TIMEOUT = { bucket: "strong", timeoutMs: 20_000, roundsMax: 1_000 } as const;
+const LONG_TIMEOUT = { bucket: "strong", timeoutMs: 20_000 } as const;
 const PATIENT = { timeoutMs: 30_000, attemptsMax: 10 };
 
 /** Repeatedly kills and restarts the proposer of a key in the bucket "strong", while clients increment the key. */
@@ -57,7 +57,7 @@ class IncrementLoad {
   async #count(client: KvClient): Promise<void> {
     while (!this.#stopped) {
       try {
-        await client.update(this.#key, plusOne, LONG_TIMEOUT);
+        await client.update(this.#key, plusOne, { ...LONG_TIMEOUT, roundsMax: 1_000 });
         this.acknowledged += 1;
       } catch (error) {
         if (!(error instanceof KvError)) throw error;

@@ -33,6 +33,13 @@ const READ_LIMITS = { ...BATCH_LIMITS, runningMax: 4 };
 /** No read batch is sent while this many bytes of prefetched values wait for their callers. */
 const HELD_BYTES_MAX = 32 * 1024 * 1024;
 
+/** A tombstone among a row's siblings is written with the row's options, but a delete takes none of these. */
+const WITHOUT_CONTENT = {
+  contentType: undefined,
+  contentEncoding: undefined,
+  ttlSeconds: undefined,
+};
+
 /** Every call says how long it may take, retries included. */
 type Timed<Options> = Omit<Options, "timeoutMs" | "signal"> & { readonly timeoutMs: number };
 export type RowGetOptions = Timed<Pick<GetOptions, "bucket" | "r">>;
@@ -151,7 +158,8 @@ export class RowClient implements AsyncDisposable {
     value: Uint8Array | null,
     input: RowPutOptions,
   ): Promise<WriteResult> {
-    const { timeoutMs, writeId, ...options } = withoutUndefined(input);
+    const given = value === null ? { ...input, ...WITHOUT_CONTENT } : input;
+    const { timeoutMs, writeId, ...options } = withoutUndefined(given);
     const deadline = this.timeouts.now() + timeoutMs;
     const operation: BatchOperation =
       value === null

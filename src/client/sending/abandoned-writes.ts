@@ -140,7 +140,11 @@ export class AbandonedWrites {
       isRetry: true,
       timeoutMs,
       signal: undefined,
-      interpret: refusalOf,
+      interpret: (response) => {
+        const refusal = refusalOf(response);
+        // A gateway that blocks the route responds in its own way.
+        return refusal.error.code === "answer-invalid" ? { value: undefined } : refusal;
+      },
     }).catch(throwIfTemporary);
     if (!hasCode(error, "condition-unmet")) return hasCode(error, "write-id-reused");
     this.#cancelled.set(`${path} ${writeId}`, { writeId: mintWriteId(), until: now() + RECENT_MS });

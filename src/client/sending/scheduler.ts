@@ -8,7 +8,7 @@ import { discountWait, isWrite, type Call, type KeyUse, type Performed } from ".
 import { mergedErrors, mergedResults, valueBytesOf } from "./merging.ts";
 import { CallOrder, overloaded } from "./order/call-order.ts";
 import type { Place } from "./order/lane.ts";
-import { needsOwnRequest, timeWrites, addFollowers } from "./request-plan.ts";
+import { addFollowers, needsOwnRequest, timeWrites } from "./request-plan.ts";
 import { SendQueue } from "./send-queue.ts";
 import { attemptAlone, unsentFailure } from "./single-attempt.ts";
 import { Sites } from "./sites.ts";
@@ -109,12 +109,16 @@ export class Scheduler {
   };
 
   /** Whether `waitingMax` calls wait. Those that only wait for a fuller batch are sent instead. */
-  #isFullFor({ call, begunAt }: Ticket): boolean {
+  isFull(): boolean {
     const { waitingMax } = this.#first.limits;
     if (this.#waiting < waitingMax) return false;
-    if (begunAt !== undefined || call.sharedStart || call.isLongPoll) return false;
     for (const queue of this.#queues.values()) queue.flush();
     return this.#waiting >= waitingMax;
+  }
+
+  /** An update or a transaction is admitted as a whole. */
+  #isFullFor({ call, begunAt }: Ticket): boolean {
+    return begunAt === undefined && !call.sharedStart && !call.isLongPoll && this.isFull();
   }
 
   get #waiting(): number {
@@ -254,7 +258,9 @@ export class Scheduler {
 
   #succeed(ticket: Ticket, performed: Performed<unknown>): void {
     const { merged, call, place, keys } = ticket;
-    for (const { path } of keys) this.abandoned.remove(path, call.writeId);
+    // A touch that finds no value leaves no write id, so its delayed attempt could still renew a later one.
+    if (call.method === "PATCH" && ticket.hasUnknownAttempt) this.#abandon(ticket);
+    else for (const { path } of keys) this.abandoned.remove(path, call.writeId);
     const lane = place?.claims[0]?.lane;
     if (lane?.hasWaiting === true && call.mergeable?.op === "put")
       lane.acceptedBytes = Math.max(lane.acceptedBytes, valueBytesOf(call));
@@ -311,9 +317,9 @@ export class Scheduler {
     if (ticket.original.finishesAttempt !== true || ticket.stage !== "busy")
       this.#reject(ticket, reason);
     ticket.onAbort?.();
-    const sender = ticket.mergedInto ?? ticket;
-    const isWaiting = sender.stage === "queued" || sender.place?.state === "waiting";
-    if (isWaiting && sender.isUnwanted) this.#fail(sender, ABORTED);
+    const first = ticket.mergedInto ?? ticket;
+    const isWaiting = first.stage === "queued" || first.place?.state === "waiting";
+    if (isWaiting && first.isUnwanted) this.#fail(first, ABORTED);
   }
 
   #answer(ticket: Ticket, performed: Performed<unknown>): void {

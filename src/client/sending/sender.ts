@@ -11,7 +11,7 @@ import { activeTraceHeaders, type TraceHeaders } from "./active-trace.ts";
 import type { CallContext } from "./attempt.ts";
 import { BoundedWaits } from "./bounded-waits.ts";
 import { discountWait, keysOf, type Call, type KeyUse, type Performed } from "./call.ts";
-import { CallOrder, type WaitLimits } from "./order/call-order.ts";
+import { CallOrder, overloaded, type WaitLimits } from "./order/call-order.ts";
 import { Hold } from "./order/hold.ts";
 import { Outage } from "./outage.ts";
 import { requestOnce, type OnceOptions } from "./request-once.ts";
@@ -111,6 +111,13 @@ export class Sender {
     this.#operations += 1;
     running.then(this.#ended, this.#ended);
     return running;
+  }
+
+  /** Like {@link operation}, for an update or a transaction, whose calls no full queue refuses. */
+  limitedOperation<T>(run: () => Promise<T>): Promise<T> {
+    if (this.#scheduler.isFull())
+      throw overloaded((this.#sites[0] as CallContext).limits.waitingMax);
+    return this.operation(run);
   }
 
   /** An order for another layer's calls, which keep waiting while the cluster serves this client. */

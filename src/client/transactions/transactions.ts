@@ -94,7 +94,7 @@ export class Transactions {
     const run = (hold?: Hold) => this.#runRounds(work, limits, { last, hold });
     let ended: PromiseSettledResult<T>;
     try {
-      ended = await sender.operation(() =>
+      ended = await sender.limitedOperation(() =>
         sender.isOrdered ? sender.hold(WITH_FUNCTION, run) : run(),
       );
     } catch (error) {

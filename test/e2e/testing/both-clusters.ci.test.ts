@@ -71,14 +71,12 @@ describe.each<[string, (body: Body) => Promise<void>]>([
   test("a lost request does not run, and one whose response is lost does", () =>
     run(async (cluster) => {
       await using kv = new KvClient({ endpoints: [cluster.endpointOf("n1")], attemptsMax: 1 });
-      const lost = async (value: string): Promise<void> => {
-        await expect(kv.put("k", value, { timeoutMs: 200 })).rejects.toThrow(/./);
-      };
       await cluster.loseRequests({ nodes: ["n1"] });
-      await lost("1");
+      // Of its own key, because the client would settle it before the next write of that key.
+      await expect(kv.put("lost", "1", { timeoutMs: 200 })).rejects.toThrow(/./);
       await cluster.clientOf("n2").put("other", "1");
       await cluster.heal();
-      expect(await cluster.replicas("k")).toEqual({ n1: [], n2: [], n3: [] });
+      expect(await cluster.replicas("lost")).toEqual({ n1: [], n2: [], n3: [] });
 
       await cluster.loseResponses({ count: 1 });
       await kv.admin.buckets();

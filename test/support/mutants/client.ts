@@ -11,7 +11,7 @@ const JOIN_IN_FLIGHT = `{
 }
 if (call.mergeable?.op === "put") (this.puts ??= new Map()).set(keys[0].path, ticket);`;
 
-/** Faults of the client's call order. `test/unit/client/order` must detect each. */
+/** Faults of the client's call order. `test/unit/client/sending/order` must detect each. */
 export const CLIENT_MUTANTS: ReadonlyMap<string, Mutant> = new Map([
   [
     "get-joins-put-in-flight",

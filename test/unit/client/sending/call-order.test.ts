@@ -292,6 +292,14 @@ test("a full queue refuses the latest updates, not the one that has its turn", a
   ]);
 });
 
+test("a queue that is full of other calls refuses an update and a transaction", async () => {
+  const { net, kv } = await open({ waitingMax: 1, connectionsMax: 1 });
+  const puts = [kv.put("a", ""), kv.put("b", "")];
+  const refused = [kv.update("k", () => ""), kv.transact((tx) => tx.get("k"))].map(errorOf);
+  const errors = await net.run(Promise.all([...refused, ...puts]));
+  expect(errors).toMatchObject([{ code: "overloaded" }, { code: "overloaded" }, {}, {}]);
+});
+
 test("a deletePrefix with an invalid prefix fails alone", async () => {
   const { net, kv, values } = await open();
   const calls = [kv.put("k", "a"), errorOf(kv.deletePrefix("\ud800")), kv.put("k", "b")];
@@ -317,15 +325,17 @@ async function abandon({ net, kv, serve }: Awaited<ReturnType<typeof open>>) {
   return { error, arrive: () => serve(late as Arrival) };
 }
 
-test("in a bucket that cannot cancel it, a put that has timed out is repeated before the next put", async () => {
-  const opened = await open();
-  const { arrive } = await abandon(opened);
-  opened.net.serve = (request) =>
-    request.method === "POST" ? problem("bucket-mode-unfit") : opened.serve(request);
-  await opened.net.run(opened.kv.put("k", "next"));
-  arrive();
-  expect(opened.values()).toEqual(["late", "next"]);
-});
+test.for([problem("bucket-mode-unfit"), { status: 403, body: "<html>" }])(
+  "if the bucket or a gateway cannot cancel it, a put that has timed out is repeated before the next put ($status)",
+  async (refusal) => {
+    const opened = await open();
+    const { arrive } = await abandon(opened);
+    opened.net.serve = (request) => (request.method === "POST" ? refusal : opened.serve(request));
+    await opened.net.run(opened.kv.put("k", "next"));
+    arrive();
+    expect(opened.values()).toEqual(["late", "next"]);
+  },
+);
 
 test("otherwise it is cancelled, which keeps another client's write, and its caller can still retry it", async () => {
   const opened = await open();

@@ -45,7 +45,7 @@ function connect(cluster: VirtualCluster, node: Operations): Transactions {
     return call.interpret({ ...response, headers: new Map() });
   };
   const sender = {
-    operation: (run: () => unknown) => run(),
+    limitedOperation: (run: () => unknown) => run(),
     // Each client runs one transaction at a time.
     hold: (_: object, run: (hold: object) => unknown) => run({ claim() {}, turn() {} }),
     abandoned: { precede: () => false, substituteFor() {} },

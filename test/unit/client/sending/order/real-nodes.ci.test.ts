@@ -1,8 +1,8 @@
 // The parts of the call order that depend on what nodes do, in each mode. The nodes run on virtual time.
 import { expect, test } from "vitest";
-import { KvClient, type PutOptions } from "../../../../src/client/client.ts";
-import { simulate } from "../../../../src/simulation/test-cluster/testing.ts";
-import { errorOf } from "../support.ts";
+import { KvClient, type PutOptions } from "../../../../../src/client/client.ts";
+import { simulate } from "../../../../../src/simulation/test-cluster/testing.ts";
+import { errorOf } from "../../support.ts";
 import { Gateway } from "./gateway.ts";
 
 const bucket = "b";
@@ -58,6 +58,18 @@ test.for([
     expect([gateway.lateRequests, (await kv.get("k", { bucket })).text()]).toEqual([1, "next"]);
   }),
 );
+
+test("a late touch does not shorten the life of the next put, although its retry has found no value", () =>
+  simulate({ seed: 1, buckets: { b: { mode: "strong" } } }, async ({ endpoints }) => {
+    using gateway = new Gateway();
+    const kv = new KvClient({ endpoints });
+    await kv.get("k", { bucket });
+    gateway.hold(500, 5_000);
+    expect(await kv.touch("k", { bucket, ttlSeconds: 1 })).toMatchObject({ outcome: "unknown" });
+    await kv.put("k", "next", { bucket });
+    await pause(10_000);
+    expect((await kv.get("k", { bucket })).text()).toBe("next");
+  }));
 
 test.for(["lww", "siblings", "strong"] as const)(
   "deletePrefix deletes the puts before it, and spares those after it (%s)",

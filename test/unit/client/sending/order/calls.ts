@@ -1,5 +1,5 @@
 // Every kind of call that has a place in the order, and what its result says about the keys.
-import { hasCode, type KvClient } from "../../../../src/client/client.ts";
+import { hasCode, type KvClient } from "../../../../../src/client/client.ts";
 import type { Operation, State } from "./history.ts";
 
 export const BUCKET = "strong";

@@ -2,7 +2,7 @@ import type { Socket } from "node:net";
 import {
   SIMULATED_CONNECTOR,
   type Connector,
-} from "../../../../src/client/endpoints/simulated-connector.ts";
+} from "../../../../../src/client/endpoints/simulated-connector.ts";
 
 const globals = globalThis as { [SIMULATED_CONNECTOR]?: () => Connector };
 

@@ -1,11 +1,11 @@
-// `run.ts` describes the scenarios. `node test/unit/client/order/run.ts FIRST COUNT` runs other seeds.
+// `run.ts` describes the scenarios. `node test/unit/client/sending/order/run.ts FIRST COUNT` runs other seeds.
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
-import { mutantFlags } from "../../../support/build-of.ts";
-import { CLIENT_MUTANTS } from "../../../support/mutants/client.ts";
+import { mutantFlags } from "../../../../support/build-of.ts";
+import { CLIENT_MUTANTS } from "../../../../support/mutants/client.ts";
 import type { Report } from "./run.ts";
 
 /** A run ends at its first violation, which takes a mutant up to about 50 seeds. */

@@ -1,11 +1,11 @@
 // `node run.ts FIRST COUNT` simulates these seeds up to the first violation, and prints JSON. In each, three clients make unawaited
 // calls on two keys of three real nodes, while requests are aborted, lost and delayed, and nodes fail.
 import process from "node:process";
-import { KvClient, KvError } from "../../../../src/client/client.ts";
+import { KvClient, KvError } from "../../../../../src/client/client.ts";
 import {
   simulate,
   type SimulatedCluster,
-} from "../../../../src/simulation/test-cluster/testing.ts";
+} from "../../../../../src/simulation/test-cluster/testing.ts";
 import { BUCKET, CALLS, KEYS } from "./calls.ts";
 import { Gateway } from "./gateway.ts";
 import { isLinearizable, type Operation } from "./history.ts";
