@@ -101,7 +101,9 @@ test("Keyv 5 without key prefixes is told that clear has left its keys", async (
   const store = new KeyvQuorate({ client, bucket: "default" });
   await new Keyv({ store, useKeyPrefix: false }).set("k", "v");
   await expect(store.clear()).rejects.toThrow("namespace: undefined");
-  await new Keyv({ store, useKeyPrefix: false, namespace: undefined } as object).clear();
+  // The program follows the advice, and starts again.
+  const restarted = new KeyvQuorate({ client, bucket: "default" });
+  await new Keyv({ store: restarted, useKeyPrefix: false, namespace: undefined } as object).clear();
   expect((await client.get("k")).kind).toBe("absent");
 });
 
