@@ -76,7 +76,7 @@ export interface ClientOptions {
   readonly bytesInFlightMax?: number;
   /**
    * Maximum calls queued in the client; further calls fail with `overloaded`. Queueing does not count towards a call's
-   * timeout, unless no endpoint responds at all for that long. Default 250,000, of about 2 KB each.
+   * timeout, unless no endpoint responds at all for that long. Default 250,000, of about 3 KB each.
    */
   readonly waitingMax?: number;
   /** Maximum concurrent watches per endpoint, and separately lock waiters. Each uses a connection. Default 10,000, as a node allows. */
