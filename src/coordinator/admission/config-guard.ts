@@ -91,6 +91,23 @@ export async function runGuarded<T>(
   }
 }
 
+/**
+ * Steps 1 and 2 for an operation whose need for the lease depends on its quorum (`dependsOnConfig`). The configuration
+ * may change during a wait, so the caller then starts again. That leaves no `await` between the route and step 3:
+ *
+ *     while ((route = routeOrWait(guarded, modules, pick)) instanceof Promise) await route;
+ */
+export function routeOrWait<R extends { readonly needsLease: boolean }>(
+  { outcome, until }: Guarded,
+  { awaitLease, caughtUp, clusterConfig }: ConfigWaits & Pick<LeaseModules, "clusterConfig">,
+  pick: (config: ClusterConfig) => R,
+): R | Promise<void> {
+  const configWait = caughtUp(outcome, until);
+  if (configWait !== undefined) return configWait;
+  const route = pick(clusterConfig());
+  return (route.needsLease ? awaitLease(outcome, until) : undefined) ?? route;
+}
+
 /** Steps 1 and 2. */
 export async function confirmConfig(
   { outcome, until, request }: Guarded,
