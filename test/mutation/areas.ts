@@ -48,15 +48,15 @@ export const AREAS: readonly Area[] = [
     sources: [
       "coordinator/batching/",
       "coordinator/engine/",
-      "coordinator/strong/combiner.ts",
-      "coordinator/strong/operation-batch.ts",
-      "coordinator/strong/write-batch.ts",
+      "coordinator/sequencer/strong/combiner.ts",
+      "coordinator/sequencer/strong/operation-batch.ts",
+      "coordinator/sequencer/strong/write-batch.ts",
     ],
     tests: [
       "unit/coordinator/batching/",
       "unit/coordinator/engine/",
       "unit/coordinator/quorum/",
-      "unit/coordinator/strong/shared-proposals",
+      "unit/coordinator/sequencer/strong/shared-proposals",
     ],
   },
   {

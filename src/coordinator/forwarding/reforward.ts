@@ -30,7 +30,7 @@ import { proposingOrder } from "../engine/replica-order.ts";
 // Invariant: the write takes effect at most once, and is reported as rejected only if neither can ever apply it.
 //
 // 1. Both have the same write id and `sentAfter`, and neither is applied before `sentAfter`. So whichever runs second
-//    finds the other in the register or the write histories, or fails (`strong/register-history.ts`). The copy is not
+//    finds the other in the register or the write histories, or fails (`register-history.ts`). The copy is not
 //    marked as a retry, which would demand a longer history than it needs.
 // 2. One rejection says nothing about the other. Suppose that n1 freezes with a PUT that has `If-None-Match: *`, and n2
 //    rejects the copy because the key exists. The key is deleted, and n1 resumes and applies the PUT. Had the client

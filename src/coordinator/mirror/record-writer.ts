@@ -15,7 +15,7 @@ import type { KvRecord } from "../../core/version/record.ts";
 import { writeIdentity } from "../../core/version/write-identity.ts";
 import type { Instant } from "../../ports/clock.ts";
 import { type GuardModules, runGuarded } from "../admission/config-guard.ts";
-import type { SequencerPlan } from "../key-sequencer.ts";
+import type { SequencerPlan } from "../sequencer/sequencer-plan.ts";
 import { Deadline } from "../engine/deadline.ts";
 import { read } from "../quorum/quorum-read.ts";
 import { replicate, WRITE, type WritePhase } from "../quorum/replicate.ts";

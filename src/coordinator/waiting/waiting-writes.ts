@@ -2,7 +2,7 @@ import { WAITING_VALUE_BYTES_MAX } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import type { NodeId, WriteId } from "../../core/ids.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
-import type { TurnRequest } from "../../core/messages/turn.ts";
+import { TURN_MS, WAITERS_MAX, type TurnRequest } from "../../core/messages/turn.ts";
 import type { UnknownReason, Refusal } from "../../core/response.ts";
 import { isStillHeld } from "../../core/version/strong/condition.ts";
 import type { ClusterModules } from "../../ports/base-modules.ts";
@@ -14,8 +14,6 @@ import type { Admission } from "../admission/admission.ts";
 import { ConcurrencyLimit, OVERLOAD_RETRY_AFTER_MS } from "../admission/concurrency-limit.ts";
 import { proposingOrder } from "../engine/replica-order.ts";
 import { targetOf } from "../target.ts";
-import { TURN_MS } from "./wait-queue.ts";
-import { WAITERS_MAX } from "./wait-queues.ts";
 import { checkWritable } from "../../core/mirror/mirror.ts";
 
 /**

@@ -3,6 +3,11 @@ import type { WriteId } from "../ids.ts";
 import type { RecordKey } from "../record-key.ts";
 import { decodeKey, encodeKey } from "./key-group.ts";
 
+/** How long the other waiters are held back for one that was given its turn. Its coordinator may have crashed. */
+export const TURN_MS = 250;
+/** Limit on the waiters in all queues of one node, and on the waiting writes that one node coordinates. */
+export const WAITERS_MAX = 10_000;
+
 /**
  * A request to the wait queue of a `strong` key, which the key's proposer keeps. Clients that want a lock wait there in
  * order, and each sends its write when it is its turn. The request writes nothing, so losing or repeating it is harmless.

@@ -14,7 +14,7 @@ import type { Ownership } from "./ownership.ts";
 import type { Store } from "../replica/store/store.ts";
 import type { TimestampCeiling } from "../replica/store/timestamp-ceiling.ts";
 import type { Engine } from "../../coordinator/engine/engine.ts";
-import type { LocalSequencer } from "../../coordinator/sequencing/local-sequencer.ts";
+import type { LocalSequencer } from "../../coordinator/sequencer/local-sequencer.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import { requestPeer } from "../cluster/request-peer.ts";
 import type { MirrorModules, MirrorWorkerModules } from "../maintenance/mirror/modules.ts";

@@ -1,6 +1,6 @@
 import { addressText, type Address } from "../../core/address.ts";
 import { isReplacedDirectory } from "../../core/layout/replacements.ts";
-import { LocalSequencer } from "../../coordinator/sequencing/local-sequencer.ts";
+import { LocalSequencer } from "../../coordinator/sequencer/local-sequencer.ts";
 import { Engine } from "../../coordinator/engine/engine.ts";
 import type { HedgingOptions } from "../../coordinator/engine/hedging.ts";
 import { msOfTimestamp, NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";

@@ -29,7 +29,7 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     seeds: 30,
     first: 3,
     checkers: ["fencing-tokens"],
-    file: "src/coordinator/strong/prepared",
+    file: "src/coordinator/sequencer/strong/prepared",
     find: "return timestampAfter({ own, newest });",
     replace:
       "return registerValue?.version.content === undefined ? own : timestampAfter({ own, newest });",
@@ -39,13 +39,13 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     breaks: "a renewal that finds the lock released or expired writes it again",
     seeds: 10,
     checkers: ["lease-renewal"],
-    file: "src/coordinator/strong/write-batch",
+    file: "src/coordinator/sequencer/strong/write-batch",
     find: "function wouldWrite(plan: ForwardPlan, live: Version | undefined): boolean {",
     replace:
       'function wouldWrite(plan: ForwardPlan, live: Version | undefined): boolean { if (plan.update?.kind === "touch" && !live) return true;',
     also: [
       {
-        file: "src/coordinator/strong/next-version",
+        file: "src/coordinator/sequencer/strong/next-version",
         find: "export function effectivePlan(plan: ForwardPlan, live: Version | undefined): WritePlan {",
         replace:
           "export function effectivePlan(plan, live = { content: { value: Uint8Array.of(0) } }) {",
@@ -84,7 +84,7 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     mode: "strong",
     seeds: 100,
     checkers: ["expiry"],
-    file: "src/coordinator/strong/next-version",
+    file: "src/coordinator/sequencer/strong/next-version",
     find: 'return "inferred"',
     replace: 'return "requested"',
     also: [

@@ -72,7 +72,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     also: [
       {
         // The proposer would not even try the ballot, which hides the replica's fault from the schedule.
-        file: "src/coordinator/strong/pre-promised",
+        file: "src/coordinator/sequencer/strong/pre-promised",
         find: "promisedAt <= windowLimits().agedUpTo",
         replace: "false",
       },
@@ -86,7 +86,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   },
   "first-version-below-its-ballot": {
     breaks: "a fencing token decreases after the register was collected",
-    file: "src/coordinator/strong/prepared",
+    file: "src/coordinator/sequencer/strong/prepared",
     find: "timestampOfBallot(ballot) - 1",
     replace: "0",
   },
@@ -109,7 +109,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     mode: "siblings",
     workload: "forgetting",
     checkers: ["false-siblings"],
-    file: "src/coordinator/siblings/siblings-sequencer",
+    file: "src/coordinator/sequencer/siblings/siblings-sequencer",
     find: "prunableUpTo(plan.limits, modules.pruningWatermark())",
     replace: "assigned.timestamp - 1",
   },

@@ -16,7 +16,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     replace: "actorGenerationOf(before)",
     also: [
       {
-        file: "src/coordinator/siblings/siblings-sequencer",
+        file: "src/coordinator/sequencer/siblings/siblings-sequencer",
         find: "this.#trust.distrustUnlessNew();",
         replace: ";",
       },
@@ -33,20 +33,20 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     seeds: 20,
     mode: "siblings",
     checkers: ["lost-siblings", "false-siblings"],
-    file: "src/coordinator/siblings/siblings-sequencer",
+    file: "src/coordinator/sequencer/siblings/siblings-sequencer",
     find: "let context = plan.context ?? (isBlind ? query.seen : NOTHING_SEEN);",
     replace: "let context = query.seen;",
   },
   "blind-write-uses-local-context": {
     breaks:
       "a blind overwrite supersedes what its sequencer stores, not what the timestamp query phase found",
-    file: "src/coordinator/siblings/siblings-sequencer",
+    file: "src/coordinator/sequencer/siblings/siblings-sequencer",
     find: "const before = await readLocalRecord(plan, modules);",
     replace:
       "const before = await readLocalRecord(plan, modules); if (isBlind) context = before?.context ?? NOTHING_SEEN;",
     also: [
       {
-        file: "src/coordinator/siblings/siblings-sequencer",
+        file: "src/coordinator/sequencer/siblings/siblings-sequencer",
         find: "context = await settle(plan, stable, modules);",
         replace: ";",
       },
@@ -110,7 +110,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   "version-replicated-without-siblings": {
     breaks: "a new version is replicated without the record that it belongs to",
     checkers: ["lost-siblings"],
-    file: "src/coordinator/siblings/siblings-sequencer",
+    file: "src/coordinator/sequencer/siblings/siblings-sequencer",
     find: "const record = successor(plan.key, before, write)",
     replace: "const record = successor(plan.key, undefined, write)",
     also: [WITHOUT_SUB_ACTORS],
@@ -129,7 +129,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     breaks:
       "a node numbers versions from the record that it stores, and never changes its actor id",
     checkers: ["lost-siblings", "one-dot"],
-    file: "src/coordinator/siblings/siblings-sequencer",
+    file: "src/coordinator/sequencer/siblings/siblings-sequencer",
     find: "const timestamp = timestampAfter({\n      own: assigned.timestamp,\n      newest: highestTimestamp(query.newest, before, context),\n    });",
     replace:
       "const self = modules.timestamps.actor.slice(0, 16); const held = [...(before?.context ?? []), ...context].filter(([it]) => it.startsWith(self)); const timestamp = Math.max(0, ...held.map(([, it]) => it)) + 1;",
@@ -140,7 +140,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
         replace: "actorGenerationOf(before)",
       },
       {
-        file: "src/coordinator/siblings/siblings-sequencer",
+        file: "src/coordinator/sequencer/siblings/siblings-sequencer",
         find: "this.#trust.distrustUnlessNew();",
         replace: ";",
       },
@@ -167,13 +167,13 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   "actor-kept-after-local-write-error": {
     breaks: "a node keeps its actor id although its disk lacks versions that it has replicated",
     checkers: ["lost-siblings"],
-    file: "src/coordinator/siblings/siblings-sequencer",
+    file: "src/coordinator/sequencer/siblings/siblings-sequencer",
     find: "this.#trust.noteLostVersion();",
     replace: ";",
   },
   "sequencer-ignores-write-id": {
     breaks: "a retry of an acknowledged siblings write creates a new version",
-    file: "src/coordinator/siblings/siblings-sequencer",
+    file: "src/coordinator/sequencer/siblings/siblings-sequencer",
     find: "if (witnesses.length > 0)",
     replace: "if (false)",
   },

@@ -33,7 +33,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     first: 2,
     mode: "strong",
     checkers: ["linearizable-register"],
-    file: "src/coordinator/strong/proposal",
+    file: "src/coordinator/sequencer/strong/proposal",
     find: "const next = (applied ?? found).registerValue;",
     replace:
       "const next = (applied ?? found).registerValue; if (applied === undefined) return ({ votes: new VoteQuorum({ replicas: this.#plan.preferenceList, needed: 1 }), record: encodeStrong(this.#plan.key, { promised: prepared.ballot, accepted: prepared.ballot, registerValue: next, window: prepared.window, intents: prepared.intents }) });",
@@ -71,12 +71,12 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     first: 2,
     mode: "strong",
     checkers: ["one-effect", "linearizable-register"],
-    file: "src/coordinator/strong/write-batch",
+    file: "src/coordinator/sequencer/strong/write-batch",
     find: "const known = findEarlierAttempt(prepared, plan) ??",
     replace: "const known =",
     also: [
       {
-        file: "src/coordinator/strong/write-batch",
+        file: "src/coordinator/sequencer/strong/write-batch",
         find: "otherAttemptFailure(plan, prepared) ??",
         replace: "",
       },
@@ -89,7 +89,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     mode: "strong",
     workload: "batches",
     checkers: ["linearizable-register", "durability"],
-    file: "src/coordinator/strong/write-batch",
+    file: "src/coordinator/sequencer/strong/write-batch",
     find: "if (!wouldWrite(plan, live)) {",
     replace: "if (!wouldWrite(plan, initial)) {",
   },

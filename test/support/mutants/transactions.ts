@@ -3,8 +3,8 @@ import type { Edit, Mutant } from "./mutant.ts";
 const RESOLVE = "src/coordinator/intents/resolve";
 const ATTEMPT = "src/coordinator/transactions/attempt";
 const RUN = "src/coordinator/transactions/run-transaction";
-const STEPS = "src/coordinator/strong/steps/step-effect";
-const BATCH = "src/coordinator/strong/steps/step-batch";
+const STEPS = "src/coordinator/sequencer/strong/step-effect";
+const BATCH = "src/coordinator/sequencer/strong/step-batch";
 const LIST = "src/core/version/strong/intent-list";
 const ATOMIC_READ = "src/coordinator/transactions/transactions";
 
@@ -49,7 +49,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   },
   "expiry-ignores-intent": {
     breaks: "a value expires although a transaction that has checked it may still commit",
-    file: "src/coordinator/strong/proposal",
+    file: "src/coordinator/sequencer/strong/proposal",
     find: "if (intents.some(locksKey))",
     replace: "if (false)",
   },
@@ -69,7 +69,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   },
   "intent-not-above-expiry": {
     breaks: "a lock step that expires a value stages a version that is not above the tombstone",
-    file: "src/coordinator/strong/proposal",
+    file: "src/coordinator/sequencer/strong/proposal",
     find: "nextTimestamp(found, timestamp)",
     replace: "nextTimestamp(prepared, timestamp)",
   },
@@ -193,19 +193,19 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   },
   "checks-overtake-writer": {
     breaks: "a stream of checks starves a write",
-    file: "src/coordinator/intents/intent-queue",
+    file: "src/coordinator/sequencer/intent-queue",
     find: 'return ahead !== "shared";',
     replace: "return false;",
   },
   "writer-loses-its-place": {
     breaks: "checks pass a write while it is forwarded again",
-    file: "src/coordinator/intents/intent-queues",
+    file: "src/coordinator/sequencer/intent-queues",
     find: "if (isExpectedBack &&",
     replace: "if (false &&",
   },
   "due-value-admits-checks": {
     breaks: "overlapping checks keep an expired lease alive",
-    file: "src/coordinator/strong/proposal",
+    file: "src/coordinator/sequencer/strong/proposal",
     find: "isDue: true",
     replace: "isDue: false",
   },

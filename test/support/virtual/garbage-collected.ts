@@ -1,4 +1,4 @@
-import { expiryOf } from "../../../src/coordinator/strong/prepared.ts";
+import { expiryOf } from "../../../src/coordinator/sequencer/strong/prepared.ts";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { latin1Text, utf8 } from "../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../src/core/ids.ts";

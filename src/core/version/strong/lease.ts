@@ -26,7 +26,7 @@ import { isLabelled } from "./lease-label.ts";
 //     inferred    has a condition              yes         the timer alone            the wall clock ends it
 //     requested   also asks for a lock         yes         the timer alone            its timer is restored
 //
-// No lease of more than 60 s is `inferred`. A renewal may inherit its kind (`coordinator/strong/next-version.ts`).
+// No lease of more than 60 s is `inferred`. A renewal may inherit its kind (`sequencer/strong/next-version.ts`).
 
 /** The longest lease that is inferred, and the longest that a restart of its replicas may begin again in full. */
 export const SHORT_LEASE_MS_MAX = 60_000;

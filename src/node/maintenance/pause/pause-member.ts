@@ -1,4 +1,4 @@
-import type { WritePause } from "../../../coordinator/sequencing/write-pause.ts";
+import type { WritePause } from "../../../coordinator/sequencer/write-pause.ts";
 import { EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";

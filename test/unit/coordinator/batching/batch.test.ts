@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { WritePause } from "../../../../src/coordinator/sequencing/write-pause.ts";
+import { WritePause } from "../../../../src/coordinator/sequencer/write-pause.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { BatchResult } from "../../../../src/ports/operations.ts";

@@ -2,8 +2,8 @@
 // deleted or expires. `hasLeft` reports whether the client has disconnected.
 
 import { describe, expect, test } from "vitest";
-import { PLACE_KEPT_MS, TURN_MS } from "../../../../src/coordinator/waiting/wait-queue.ts";
-import { WAITERS_MAX } from "../../../../src/coordinator/waiting/wait-queues.ts";
+import { PLACE_KEPT_MS } from "../../../../src/coordinator/sequencer/wait-queue.ts";
+import { TURN_MS, WAITERS_MAX } from "../../../../src/core/messages/turn.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import type { WriteRequest } from "../../../../src/ports/operations.ts";
 import { openCounters } from "../../../support/virtual/counters.ts";

@@ -2,8 +2,8 @@
 // inbound fence has passed that write by then. It must take effect at both sites, or at neither.
 
 import { describe, expect, test } from "vitest";
-import { mirroredRegister } from "../../../../../src/coordinator/strong/mirrored-register.ts";
-import type { Prepared } from "../../../../../src/coordinator/strong/prepared.ts";
+import { mirroredRegister } from "../../../../../src/coordinator/sequencer/strong/mirrored-register.ts";
+import type { Prepared } from "../../../../../src/coordinator/sequencer/strong/prepared.ts";
 import { DEFAULT_BUCKET, type Mode } from "../../../../../src/core/buckets/bucket.ts";
 import { latin1Text, utf8Text } from "../../../../../src/core/encoding/bytes.ts";
 import { timestampOfMs } from "../../../../../src/core/hlc.ts";

@@ -4,7 +4,7 @@
 // second) that finds enough space.
 
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import { PrePromisedBallots } from "../../../../../src/coordinator/strong/pre-promised.ts";
+import { PrePromisedBallots } from "../../../../../src/coordinator/sequencer/strong/pre-promised.ts";
 import type { KvError } from "../../../../../src/core/errors.ts";
 import { parseBucketName } from "../../../../../src/core/ids.ts";
 import { metaKey } from "../../../../../src/node/replica/store/meta.ts";

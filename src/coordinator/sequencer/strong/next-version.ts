@@ -1,0 +1,99 @@
+import { KvError } from "../../../core/errors.ts";
+import { isConditional, type Condition } from "../../../core/version/strong/condition.ts";
+import { isLabelled } from "../../../core/version/strong/lease-label.ts";
+import {
+  kindOfLease,
+  renewsLease,
+  touchKeepsLease,
+  type LeaseKind,
+} from "../../../core/version/strong/lease.ts";
+import type { WriteEffects } from "../../../core/version/update.ts";
+import type { Content, Version } from "../../../core/version/version.ts";
+import { ttlStartMsOf, type AssignedTimestamp } from "../../quorum/assign-timestamp.ts";
+import type { ForwardPlan } from "../../forwarding/forward-plan.ts";
+import type { WritePlan } from "../../quorum/replicate.ts";
+
+// Decides the content and the kind of lease of a `strong` key's next version, where they depend on the current one.
+//
+// `core/version/strong/lease.ts` explains the kinds of lease: `plain` is an ordinary TTL, `requested` is a lock that
+// the client has asked for, and `inferred` may be a lock.
+
+/**
+ * The kind of lease that a write gets if it has a TTL. Only a conditional write can take a lock. The client says that
+ * it does with the condition's `lease` flag, or with the `; lease=` label that its locks add to the content type. Any
+ * other conditional write may be a lock too, so its kind is `inferred`.
+ */
+export function leaseKindFor(
+  condition: Condition | undefined,
+  content: Content | undefined,
+): LeaseKind {
+  if (!isConditional(condition)) return "plain";
+  if (condition.lease === true || isLabelled(content?.contentType)) return "requested";
+  return "inferred";
+}
+
+/**
+ * Completes a write from the key's current value:
+ *
+ * - A touch, which writes the current value again with a new TTL, becomes a put. Its content is the one that this Paxos
+ *   round found, so however late it runs, it cannot bring back an earlier value.
+ * - A conditional write over a `requested` lease may renew the lock, even without flag or label.
+ *
+ * @param live the key's value; undefined if it has none
+ */
+export function effectivePlan(plan: ForwardPlan, live: Version | undefined): WritePlan {
+  const leaseKind = kindOfLease(live?.lease);
+  if (plan.update === undefined) {
+    const renews =
+      plan.condition !== undefined &&
+      live !== undefined &&
+      renewsLease(live, {
+        value: plan.content?.value,
+        ttlSeconds: plan.ttlSeconds ?? plan.bucketTtlSeconds,
+      });
+    return renews ? { ...plan, leasing: leaseKind } : plan;
+  }
+  if (plan.update.kind === "increment" || live === undefined) {
+    throw new KvError("internal", `the proposer cannot run this ${plan.update.kind}`);
+  }
+  plan.update.kind satisfies "touch";
+  // A touch's TTL is its own, never the bucket's default.
+  const ordinary = leaseKind === "inferred" ? leaseKind : plan.leasing;
+  const leasing =
+    live.lease !== undefined && touchKeepsLease(live, plan.ttlSeconds) ? "requested" : ordinary;
+  return { ...plan, content: live.content, bucketTtlSeconds: undefined, leasing };
+}
+
+/** With `keepTtl`, a put inherits the expiry of the value that it replaces, and its lease, whose timers run on. */
+export function withKeptTtl(
+  next: Version,
+  { keepTtl }: WritePlan,
+  live: Version | undefined,
+): Version {
+  if (keepTtl !== true || live === undefined || next.content === undefined) return next;
+  return { ...next, expiresAt: live.expiresAt, lease: live.lease };
+}
+
+/**
+ * A transaction's staged version at the commit's timestamp. A new TTL counts from that timestamp, which all of the
+ * transaction's keys share, so equal TTLs end together. An inherited one has the lease of `replaced`, and stays.
+ */
+export function committedVersion(
+  staged: Version,
+  replaced: Version | undefined,
+  commit: AssignedTimestamp,
+): Version {
+  const { lease } = staged;
+  const hasNewTtl = lease !== undefined && lease.id !== replaced?.lease?.id;
+  const expiresAt = hasNewTtl ? ttlStartMsOf(commit) + lease.ms : staged.expiresAt;
+  return { ...staged, timestamp: commit.timestamp, expiresAt };
+}
+
+/** What the response reports about the write, beyond its timestamp. */
+export function effectsOf(
+  written: Version,
+  replaced: Version | undefined,
+): WriteEffects | undefined {
+  if (written.content === undefined) return { removed: replaced !== undefined };
+  return written.expiresAt === undefined ? undefined : { expiresAt: written.expiresAt };
+}
