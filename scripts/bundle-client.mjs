@@ -88,7 +88,7 @@ const manifest = {
   license,
   repository,
   type: "commonjs",
-  sideEffects,
+  sideEffects: sideEffects.filter((file) => file.startsWith("./dist/client/")),
   main,
   types,
   typesVersions,

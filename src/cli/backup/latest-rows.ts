@@ -80,8 +80,7 @@ export class LatestRows {
     for (const { file, block } of this.#parts) {
       signal.throwIfAborted();
       if (block.isNews) {
-        const ofBucket = this.#lastOf.get(block.bucket) ?? new RowNumbers();
-        this.#lastOf.set(block.bucket, ofBucket);
+        const ofBucket = this.#lastOf.getOrInsertComputed(block.bucket, () => new RowNumbers());
         for (const [at, line] of (await file.rowsOf(block)).entries()) {
           ofBucket.set(nameOf(fieldsIn(line, file)), number + at);
         }

@@ -47,9 +47,7 @@ export async function checkPrefix(
     totals.unreadable += Number(!read.met);
     totals.unwritable += Number(!write.met);
     for (const { agreement, node } of replicas) {
-      const counts = byNode.get(node) ?? { agrees: 0, stale: 0, missing: 0, unknown: 0 };
-      counts[agreement] += 1;
-      byNode.set(node, counts);
+      byNode.getOrInsert(node, { agrees: 0, stale: 0, missing: 0, unknown: 0 })[agreement] += 1;
     }
     const hasFailed = unknown.some(({ node }) => !down.has(node) && !unread.has(node));
     if (hasFailed || replicas.some(differs)) await report(key, check);

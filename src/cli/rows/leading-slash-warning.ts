@@ -12,9 +12,7 @@ export class LeadingSlashWarning {
 
   add(bucket: string, key: Uint8Array): void {
     if (!hasLeadingSlash(key)) return;
-    const keys = this.#buckets.get(bucket) ?? new LeadingSlashes();
-    this.#buckets.set(bucket, keys);
-    keys.add(key);
+    this.#buckets.getOrInsertComputed(bucket, () => new LeadingSlashes()).add(key);
   }
 
   async print(flags: EndpointFlags, output: Output, signal: AbortSignal): Promise<void> {

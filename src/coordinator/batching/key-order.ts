@@ -29,17 +29,9 @@ export class KeyOrder {
 
   /** May be called several times, with successive parts of the batch. */
   async run(items: readonly Indexed[]): Promise<void> {
-    // The playground runs this in Safari 16.4, which lacks `Map.groupBy`.
-    const byKey = new Map<string, Indexed[]>();
-    for (const item of items) {
-      const key = keyOf(item);
-      const ofKey = byKey.get(key);
-      if (ofKey === undefined) byKey.set(key, [item]);
-      else ofKey.push(item);
-    }
     const free: Indexed[] = [];
     const chains: Promise<void>[] = [];
-    for (const [key, ofKey] of byKey) {
+    for (const [key, ofKey] of Map.groupBy(items, keyOf)) {
       const steps = ofKey.length === 1 ? undefined : stepsOf(ofKey, concurrencyOf);
       if (this.#stopped.has(key)) this.#skip(ofKey);
       else if (steps === undefined || steps.length === 1) free.push(...ofKey);

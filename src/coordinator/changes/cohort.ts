@@ -13,7 +13,6 @@ import { WITH_LAST_SINCE } from "../../core/messages/changes.ts";
 import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
 import { placementIn, type ChangesPage } from "./plan.ts";
 import { partOfPage } from "./shared-page.ts";
-import { getOrInsert } from "../../core/get-or-insert.ts";
 
 /** A request's `since`. */
 type Token = ChangesRequest["since"];
@@ -82,7 +81,7 @@ export class Cohort {
    * @returns undefined if the page is of no use to a subscriber with this later cursor
    */
   resultFor(token: Token, built: BuiltPage): ChangesResult | undefined {
-    return getOrInsert(this.#results, token, () => {
+    return this.#results.getOrInsertComputed(token, () => {
       const later = this.#later.get(token);
       const page = later === undefined ? built.page : partOfPage(built.page, later);
       return page && resultOf(page, built.scope);

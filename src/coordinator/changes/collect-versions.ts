@@ -15,7 +15,6 @@ import type { SlicedLogs } from "../../core/changes/log-slice.ts";
 import type { ReplicaVersions } from "../../core/changes/replica-versions.ts";
 import type { LogResponse } from "../../core/messages/changes.ts";
 import type { ChangesModules, ChangesPlan } from "./plan.ts";
-import { getOrInsert } from "../../core/get-or-insert.ts";
 
 interface KeyVersions {
   readonly key: RecordKey;
@@ -96,7 +95,7 @@ function unreportedKeys(
     for (const node of replicasOf(partition).list) {
       // A member that does not count towards this partition's quorum may be missing data, and is not queried.
       if (records.has(node) || responses.get(node)?.counts.has(partition) !== true) continue;
-      getOrInsert(unreported, node, () => []).push(key);
+      unreported.getOrInsert(node, []).push(key);
     }
   }
   return unreported;

@@ -7,7 +7,6 @@ import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
 import type { Admission } from "../admission/admission.ts";
 import { Cohort, type BuiltPage } from "./cohort.ts";
 import { Gathering } from "./gathering.ts";
-import { getOrInsert } from "../../core/get-or-insert.ts";
 
 export interface PageQueueOptions {
   /** The most entries that a page requests from one log. */
@@ -31,13 +30,7 @@ interface PageQueueModules {
   readonly build: (request: ChangesRequest, opts: { isShared: boolean }) => Promise<BuiltPage>;
 }
 
-interface Resolvers<T> {
-  readonly promise: Promise<T>;
-  resolve: (value: T) => void;
-  reject: (error: unknown) => void;
-}
-
-interface Waiter extends Resolvers<ChangesResult> {
+interface Waiter extends PromiseWithResolvers<ChangesResult> {
   readonly request: ChangesRequest;
   readonly arrivedAt: Instant;
   /** How long one pause of its feed may hold it back. */
@@ -94,7 +87,7 @@ export class PageQueue {
     const id = feedIdOf(request);
     const { pauseMsMax, waitShare } = this.#options;
     const { clock } = this.#modules;
-    const feed: Feed = getOrInsert(this.#feeds, id, () => ({
+    const feed: Feed = this.#feeds.getOrInsertComputed(id, () => ({
       id,
       user,
       waiters: new Set<Waiter>(),
@@ -102,7 +95,7 @@ export class PageQueue {
       isQueued: false,
     }));
     const arrivedAt = clock.now();
-    const result = withResolvers<ChangesResult>();
+    const result = Promise.withResolvers<ChangesResult>();
     const patienceMs = Math.max(pauseMsMax, waitShare * request.waitMs);
     feed.waiters.add({
       ...result,
@@ -138,7 +131,7 @@ export class PageQueue {
     // Requests that have already arrived, or that the same change has woken, join the page.
     await new Promise<void>((resolve) => clock.soon(resolve));
     const startedAt = clock.now();
-    const overdue = withResolvers<undefined>();
+    const overdue = Promise.withResolvers<undefined>();
     const timer = clock.after(turnMsMax, () => overdue.resolve(undefined));
     const page = this.#serve(feed).then((served) => {
       const tookMs = clock.now() - startedAt;
@@ -208,13 +201,6 @@ function patienceOf({ waiters }: Feed): number {
 function nextOf({ waiters }: Feed): Waiter | undefined {
   for (const waiter of waiters) if (!waiter.isBuilding) return waiter;
   return undefined;
-}
-
-/** The playground runs this module in Safari 16.4, which lacks `Promise.withResolvers`. */
-function withResolvers<T>(): Resolvers<T> {
-  let settlers: Omit<Resolvers<T>, "promise"> = { resolve: () => {}, reject: () => {} };
-  const promise = new Promise<T>((resolve, reject) => (settlers = { resolve, reject }));
-  return { promise, ...settlers };
 }
 
 async function acquire(semaphore: ByteBudget, user: string | undefined): Promise<void> {

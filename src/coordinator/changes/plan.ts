@@ -15,7 +15,6 @@ import type { Deadline } from "../engine/deadline.ts";
 import { propertiesOf } from "../target.ts";
 import type { ReadAndRepair } from "./resolve-changes.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
-import { getOrInsert } from "../../core/get-or-insert.ts";
 
 // The inputs and results of building a change feed page. It comes from the logs (`read-logs.ts`) or from a snapshot
 // (`snapshot.ts`), and mirrors, which replicate a bucket to another cluster, have their own variants of both
@@ -113,8 +112,8 @@ export function planOf(
 
 /** @throws KvError `bucket-not-found` */
 export function placementIn(clusterConfig: ClusterConfig, bucket: BucketName): Placement {
-  const byBucket = getOrInsert(PLACEMENTS, clusterConfig, () => new Map());
-  return getOrInsert(byBucket, bucket, () => placementOf(clusterConfig, bucket));
+  const byBucket = PLACEMENTS.getOrInsertComputed(clusterConfig, () => new Map());
+  return byBucket.getOrInsertComputed(bucket, () => placementOf(clusterConfig, bucket));
 }
 
 function placementOf(clusterConfig: ClusterConfig, bucket: BucketName): Placement {

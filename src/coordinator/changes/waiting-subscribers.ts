@@ -30,8 +30,7 @@ export class WaitingSubscribers {
 
   /** Registers a subscriber until it calls `end` on the result. */
   begin({ bucket, prefix }: { readonly bucket: BucketName; readonly prefix: Uint8Array }): Watch {
-    const ofBucket = this.#byBucket.get(bucket) ?? new Set();
-    this.#byBucket.set(bucket, ofBucket);
+    const ofBucket = this.#byBucket.getOrInsertComputed(bucket, () => new Set());
     const watch = new Watch(() => {
       ofBucket.delete(waiting);
       if (ofBucket.size === 0) this.#byBucket.delete(bucket);

@@ -36,15 +36,12 @@ export class ListGroups {
   }
 
   #all(layout: Layout, bucket: Bucket): readonly ReplicaGroup[] {
-    // The playground runs this in browsers that lack `getOrInsertComputed`.
-    const byBucket = this.#cache.get(layout) ?? new WeakMap<Bucket, readonly ReplicaGroup[]>();
-    const groups =
-      byBucket.get(bucket) ??
+    const byBucket = this.#cache.getOrInsertComputed(layout, () => new WeakMap());
+    return byBucket.getOrInsertComputed(bucket, () =>
       replicaGroups(
         (partition) => layout.replicaSet(partition, bucket).list,
         (partition) => layout.replicaSet(partition, bucket).n,
-      );
-    this.#cache.set(layout, byBucket.set(bucket, groups));
-    return groups;
+      ),
+    );
   }
 }

@@ -19,8 +19,7 @@ export class Watches {
 
   begin(key: RecordKey): Watch {
     const id = latin1Text(key);
-    const ofKey = this.#byKey.get(id) ?? new Set();
-    this.#byKey.set(id, ofKey);
+    const ofKey = this.#byKey.getOrInsertComputed(id, () => new Set());
     const watch = new Watch(() => {
       ofKey.delete(watch);
       if (ofKey.size === 0) this.#byKey.delete(id);

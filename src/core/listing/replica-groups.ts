@@ -21,9 +21,7 @@ export function replicaGroups(
   for (let partition = 0; partition < PARTITION_COUNT; partition++) {
     const replicas = replicasOf(partition);
     const name = `${kindOf(partition)} ${replicas.toSorted().join()}`;
-    const group = groups.get(name);
-    if (group === undefined) groups.set(name, { replicas, partitions: [partition] });
-    else group.partitions.push(partition);
+    groups.getOrInsert(name, { replicas, partitions: [] }).partitions.push(partition);
   }
   return [...groups.values()];
 }

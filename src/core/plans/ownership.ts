@@ -27,9 +27,7 @@ export function ownershipOf({ buckets, layout }: ClusterConfig): readonly Owners
   const groups = new Map<string, { readonly bucket: Bucket; readonly names: BucketName[] }>();
   for (const [name, bucket] of buckets) {
     const sizes = `${bucket.n} ${bucket.next?.n ?? bucket.n}`;
-    const known = groups.get(sizes);
-    if (known === undefined) groups.set(sizes, { bucket, names: [name] });
-    else known.names.push(name);
+    groups.getOrInsert(sizes, { bucket, names: [] }).names.push(name);
   }
   const partitions = Array.from({ length: layout.partitionCount }, (_, partition) => partition);
   return [...groups.values()]

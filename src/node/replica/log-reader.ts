@@ -14,7 +14,6 @@ import type { Instant } from "../../ports/clock.ts";
 import { MetadataReader, type MetadataResult } from "./metadata-reader.ts";
 import type { BucketLog } from "./store/change-log.ts";
 import type { ReplicaModules } from "./replica-modules.ts";
-import { getOrInsert } from "../../core/get-or-insert.ts";
 
 /** The size of one log read, and the reads allowed for one response: few keys may match the requested key prefix. */
 const READ = { entriesMax: 512, bytesMax: 256 * 1024 };
@@ -196,7 +195,7 @@ export class LogReader {
         through = number;
         const isFlagged = unflaggedKey === undefined;
         if (!beginsWith(key, prefix) || (isFlagged && withoutMirrored === true)) continue;
-        const entry = getOrInsert(entries, latin1Text(key), () => ({
+        const entry = entries.getOrInsertComputed(latin1Text(key), () => ({
           number,
           last: undefined,
           key,

@@ -1,3 +1,4 @@
+import "./polyfills.ts";
 import "../parts/theme.css";
 import "../parts/card.css";
 import { render } from "preact";

@@ -86,12 +86,7 @@ function seriesOf(
   labels: readonly string[],
 ): Series {
   const name = nameOf(metric, labels);
-  let series = family.get(name);
-  if (series === undefined) {
-    series = new Series();
-    family.set(name, series);
-  }
-  return series;
+  return family.getOrInsertComputed(name, () => new Series());
 }
 
 function nameOf(metric: MetricName, labels: readonly string[]): string {

@@ -1,3 +1,4 @@
+import "../../../src/pages/playground/polyfills.ts";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey, parseNodeId } from "../../../src/core/ids.ts";
 import type { ConfigChange } from "../../../src/core/layout/config-change.ts";

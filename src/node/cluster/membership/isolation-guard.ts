@@ -101,10 +101,9 @@ function reachabilityOf(state: MemberState): Reachability {
 }
 
 function describe(states: readonly (readonly [NodeId, MemberState])[], isMember: boolean): string {
-  const byReason = new Map<string, readonly NodeId[]>();
+  const byReason = new Map<string, NodeId[]>();
   for (const [peer, state] of states) {
-    if (state.kind !== "unreachable") continue;
-    byReason.set(state.reason, [...(byReason.get(state.reason) ?? []), peer]);
+    if (state.kind === "unreachable") byReason.getOrInsert(state.reason, []).push(peer);
   }
   const count = states.length + (isMember ? 1 : 0);
   const reached = count - [...byReason.values()].flat().length;

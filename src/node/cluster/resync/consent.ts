@@ -75,7 +75,7 @@ export class Consent {
     }
     // Peers that have lost their own disks remember nothing, so their reports alone prove nothing.
     if (isBehind() || (cause === "new" && !this.#hasReachedIntactPeer)) return false;
-    if ([...this.#reached].some((peer) => !this.#reported.has(peer))) return false;
+    if (!this.#reached.isSubsetOf(this.#reported)) return false;
     this.#stage = "given";
     return true;
   }

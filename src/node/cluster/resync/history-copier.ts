@@ -45,11 +45,10 @@ export class HistoryCopier {
    * @returns the reason if the peer has failed
    */
   copy(peer: NodeId, partition: number): Promise<string | undefined> {
-    const source = this.#sources.get(peer) ?? {
+    const source = this.#sources.getOrInsertComputed(peer, () => ({
       queue: new SerialQueue(),
       cursor: { run: "", next: 0 },
-    };
-    this.#sources.set(peer, source);
+    }));
     return source.queue.run(() => this.#catchUp(peer, source, partition));
   }
 

@@ -155,8 +155,7 @@ export class PageCopier {
     readonly deadline: Instant;
   }> {
     const { clock, scan } = this.#modules;
-    const queue = this.#fetching.get(peer) ?? new SerialQueue();
-    this.#fetching.set(peer, queue);
+    const queue = this.#fetching.getOrInsertComputed(peer, () => new SerialQueue());
     return queue.run(async () => {
       const deadline = clock.now() + PAGE_MS_MAX;
       if (this.#worker.isStopped)

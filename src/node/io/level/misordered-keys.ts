@@ -144,13 +144,11 @@ function inLookupOrder(places: ReadonlyMap<number, TablePlace>): number[][] {
     .sort(
       (a, b) => a.level - b.level || compareKeys(a.first, b.first) || compareKeys(a.last, b.last),
     );
-  const levels = new Map<number, number[]>();
-  for (const { number, level } of deeper) {
-    const run = levels.get(level) ?? [];
-    run.push(number);
-    levels.set(level, run);
-  }
-  return [...level0.map(({ number }) => [number]), ...levels.values()];
+  const runs = [
+    ...level0.map((table) => [table]),
+    ...Map.groupBy(deeper, ({ level }) => level).values(),
+  ];
+  return runs.map((run) => run.map(({ number }) => number));
 }
 
 interface Chunk {

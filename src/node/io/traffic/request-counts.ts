@@ -49,9 +49,7 @@ export class RequestCounts {
   }
 
   #sumOfReplica(peer: string): Sum {
-    const sum = this.#replicas.get(peer) ?? new Sum();
-    this.#replicas.set(peer, sum);
-    return sum;
+    return this.#replicas.getOrInsertComputed(peer, () => new Sum());
   }
 
   /** The client requests since the node started. */

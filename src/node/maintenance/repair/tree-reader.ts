@@ -117,8 +117,8 @@ export class TreeReader {
     let hash = 0;
     for (const [bucket, { root }] of trees) {
       const n = buckets.get(bucket)?.n;
-      if (!sharedByN.has(n)) sharedByN.set(n, this.isShared(peer, { partition, bucket }));
-      if (sharedByN.get(n) === true) hash ^= root;
+      if (sharedByN.getOrInsertComputed(n, () => this.isShared(peer, { partition, bucket })))
+        hash ^= root;
     }
     return hash;
   }

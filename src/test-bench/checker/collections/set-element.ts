@@ -65,11 +65,8 @@ export function elementsOf(
   set: CollectionHistory<string, readonly string[]>,
 ): readonly SetElement[] {
   const elements = new Map<string, SetElement>();
-  const of = (name: string): SetElement => {
-    const element = elements.get(name) ?? new SetElement(name);
-    elements.set(name, element);
-    return element;
-  };
+  const of = (name: string): SetElement =>
+    elements.getOrInsertComputed(name, () => new SetElement(name));
   for (const addition of set.additions) of(addition.value).additions.push(addition);
   for (const { operation, value } of set.reads) for (const name of value) of(name).show(operation);
   return [...elements.values()];

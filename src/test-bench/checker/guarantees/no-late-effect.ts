@@ -70,9 +70,7 @@ function getsByVersion(operations: readonly Operation[]): ReadonlyMap<string, Op
   for (const get of operations.filter(({ kind }) => kind === "get")) {
     for (const { version } of get.causality?.siblings ?? [get]) {
       if (version === undefined) continue;
-      const gets = byVersion.get(version) ?? [];
-      gets.push(get);
-      byVersion.set(version, gets);
+      byVersion.getOrInsert(version, []).push(get);
     }
   }
   return byVersion;

@@ -28,9 +28,9 @@ function checkGets(key: KeyHistory, evidence: Evidence): void {
     if (evidence.isFull) return;
     const { operation, version } = read;
     if (version === key.nothing) continue;
-    if (!firstReadsWithout.has(version))
-      firstReadsWithout.set(version, firstReadWithout(key, version));
-    const readWithout = firstReadsWithout.get(version);
+    const readWithout = firstReadsWithout.getOrInsertComputed(version, () =>
+      firstReadWithout(key, version),
+    );
     if (readWithout === undefined || !(endOf(readWithout) < operation.call)) continue;
     evidence.violation(
       key.key,

@@ -53,12 +53,7 @@ export class IndexedHistory implements History {
   }
 
   #key(key: string): KeyHistory {
-    let history = this.keys.get(key);
-    if (history === undefined) {
-      history = new KeyHistory(key);
-      this.keys.set(key, history);
-    }
-    return history;
+    return this.keys.getOrInsertComputed(key, () => new KeyHistory(key));
   }
 }
 

@@ -59,12 +59,7 @@ export class KeyHistory {
   }
 
   version(id: string): VersionHistory {
-    let version = this.versions.get(id);
-    if (version === undefined) {
-      version = new VersionHistory(id);
-      this.versions.set(id, version);
-    }
-    return version;
+    return this.versions.getOrInsertComputed(id, () => new VersionHistory(id));
   }
 
   get readsByCall(): readonly Read[] {

@@ -84,15 +84,6 @@ function writeOf(
   key: string,
   version: string,
 ): LogicalWrite {
-  let writes = byKey.get(key);
-  if (writes === undefined) {
-    writes = new Map();
-    byKey.set(key, writes);
-  }
-  let write = writes.get(version);
-  if (write === undefined) {
-    write = new LogicalWrite(version);
-    writes.set(version, write);
-  }
-  return write;
+  const writes = byKey.getOrInsertComputed(key, () => new Map());
+  return writes.getOrInsertComputed(version, () => new LogicalWrite(version));
 }

@@ -68,7 +68,5 @@ class SessionOfKey implements Session {
 }
 
 function sessionOf(client: number, byClient: Map<number, SessionOfKey>): SessionOfKey {
-  const session = byClient.get(client) ?? new SessionOfKey(client);
-  byClient.set(client, session);
-  return session;
+  return byClient.getOrInsertComputed(client, () => new SessionOfKey(client));
 }

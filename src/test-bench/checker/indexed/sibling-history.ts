@@ -300,20 +300,15 @@ export class SiblingHistory {
   }
 
   #write(id: string): SiblingWrite {
-    let write = this.writes.get(id);
-    if (write === undefined) {
-      write = new SiblingWrite(id);
-      this.writes.set(id, write);
-    }
-    return write;
+    return this.writes.getOrInsertComputed(id, () => new SiblingWrite(id));
   }
 
   #context(text: string): Context {
-    let context = this.#contexts.get(text);
-    if (context === undefined) {
-      context = { shown: new Map(), writtenBy: new Set(), covered: undefined };
-      this.#contexts.set(text, context);
-    }
+    const context = this.#contexts.getOrInsertComputed(text, () => ({
+      shown: new Map(),
+      writtenBy: new Set(),
+      covered: undefined,
+    }));
     context.covered = undefined;
     return context;
   }
@@ -321,11 +316,8 @@ export class SiblingHistory {
 
 export function siblingHistories({ operations, replicas }: History): readonly SiblingHistory[] {
   const byKey = new Map<string, SiblingHistory>();
-  const of = (key: string): SiblingHistory => {
-    const known = byKey.get(key) ?? new SiblingHistory(key);
-    byKey.set(key, known);
-    return known;
-  };
+  const of = (key: string): SiblingHistory =>
+    byKey.getOrInsertComputed(key, () => new SiblingHistory(key));
   for (const operation of operations) {
     if (operation.causality !== undefined) of(operation.key).add(operation);
   }

@@ -45,13 +45,7 @@ export function linearizableRegister(history: History, options: SearchOptions = 
 export function linearizableValues({ operations }: History): Finding {
   const evidence = new Evidence("linearizable-register");
   evidence.examine(operations.length);
-  const byKey = new Map<string, Operation[]>();
-  for (const operation of operations) {
-    const ofKey = byKey.get(operation.key) ?? [];
-    ofKey.push(operation);
-    byKey.set(operation.key, ofKey);
-  }
-  for (const [key, ofKey] of byKey) {
+  for (const [key, ofKey] of Map.groupBy(operations, (it) => it.key)) {
     const affordable = Math.min(PLAIN_STEPS_MAX, Math.floor(PLAIN_SEARCH_BITS / ofKey.length));
     const options = { plainValues: true, stepsMax: Math.max(STEPS_MAX, affordable) };
     searchOrder(key, ofKey, { options, evidence });

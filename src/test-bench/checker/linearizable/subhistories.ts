@@ -35,9 +35,7 @@ export class Subhistories {
       if (expires === true || expiresAt !== undefined || expired) this.#expiring.add(version);
       if (kind !== "get" && !attempts.has(version)) attempts.set(version, operation);
       if (!isEffective(operation)) continue;
-      const writes = this.#writes.get(version) ?? [];
-      writes.push(operation);
-      this.#writes.set(version, writes);
+      this.#writes.getOrInsert(version, []).push(operation);
     }
     this.#removals = all.filter(
       (it) =>
@@ -80,16 +78,12 @@ export class Subhistories {
     );
     const lastOverwrite = highestBefore(certain, { position: latestEffect, height: callOf });
     const omitted = new Map<Value, HighestBefore<Operation>>();
-    const lastOmitted = (value: Value): HighestBefore<Operation> => {
-      let last = omitted.get(value);
-      if (last === undefined) {
+    const lastOmitted = (value: Value): HighestBefore<Operation> =>
+      omitted.getOrInsertComputed(value, () => {
         const sources = value === undefined ? this.#removals : (this.#writes.get(value) ?? []);
         const missing = sources.filter((it) => !kept.has(it));
-        last = highestBefore(missing, { position: callOf, height: latestEffect });
-        omitted.set(value, last);
-      }
-      return last;
-    };
+        return highestBefore(missing, { position: callOf, height: latestEffect });
+      });
     return (observer) => {
       const seen = observedBy(observer);
       if (seen === undefined) return true;

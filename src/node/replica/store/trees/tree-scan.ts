@@ -53,11 +53,8 @@ export function scanTrees(
 ): Promise<void> {
   const { indexes, partition, range } = scan;
   const built = new Map<BucketName, MerkleTree>();
-  const treeOf = (bucket: BucketName): MerkleTree => {
-    let tree = built.get(bucket);
-    if (tree === undefined) built.set(bucket, (tree = new MerkleTree(scan.leafCountOf(bucket))));
-    return tree;
-  };
+  const treeOf = (bucket: BucketName): MerkleTree =>
+    built.getOrInsertComputed(bucket, () => new MerkleTree(scan.leafCountOf(bucket)));
   let cursor = range.after;
   let hasReadAll = false;
   // The updates ahead of the cursor while a page is being read; undefined between pages.
