@@ -10,7 +10,7 @@ import { root } from "./root.mjs";
 
 const CLIENT = "../client/client.cjs";
 const outdir = join(root, "dist", "testing");
-const source = join(root, "src", "simulation", "test-cluster");
+const source = join(root, "src", "testing");
 rmSync(outdir, { recursive: true, force: true });
 
 /** A program has one copy of the client's classes, and loads the nodes only where they run. */

@@ -2,7 +2,7 @@
 import { createRequire } from "node:module";
 import { afterAll, describe, expect, test } from "vitest";
 import type * as Client from "../../../src/client/client.ts";
-import type * as Testing from "../../../src/simulation/test-cluster/testing.ts";
+import type * as Testing from "../../../src/testing/testing.ts";
 
 const require = createRequire(import.meta.url);
 const { KvClient } = require("../../../dist/client/client.cjs") as typeof Client;

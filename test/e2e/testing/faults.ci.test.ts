@@ -5,7 +5,7 @@ import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import * as fc from "fast-check";
 import { afterAll, beforeEach, expect, onTestFinished, test } from "vitest";
-import type * as Testing from "../../../src/simulation/test-cluster/testing.ts";
+import type * as Testing from "../../../src/testing/testing.ts";
 import { eventually } from "../../support/eventually.ts";
 
 const require = createRequire(import.meta.url);

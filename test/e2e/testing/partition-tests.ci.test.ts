@@ -58,7 +58,7 @@ test("the scenario for read repair fails on the mutant no-write-back", async () 
       }),
   };
   await build({
-    entryPoints: [join(PROJECT, "src/simulation/test-cluster/worker.ts")],
+    entryPoints: [join(PROJECT, "src/testing/worker.ts")],
     plugins: [mutant],
     outfile: join(folder.path, "testing/worker.cjs"),
     bundle: true,

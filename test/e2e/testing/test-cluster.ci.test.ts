@@ -13,7 +13,7 @@ import {
 } from "vitest";
 import type * as Client from "../../../src/client/client.ts";
 import { hasCode, KvError } from "../../../src/core/errors.ts";
-import type * as Testing from "../../../src/simulation/test-cluster/testing.ts";
+import type * as Testing from "../../../src/testing/testing.ts";
 
 const require = createRequire(import.meta.url);
 const { KvClient } = require("../../../dist/client/client.cjs") as typeof Client;

@@ -10,7 +10,7 @@ import type { Version } from "../../../src/core/version/version.ts";
 import { sleep } from "../../../src/ports/clock.ts";
 import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
-import { Turns } from "../../../src/simulation/test-cluster/seeded/turns.ts";
+import { Turns } from "../../../src/testing/seeded/turns.ts";
 import type { SiteName } from "../../support/virtual/site-network.ts";
 import { TwoSites } from "../../support/virtual/two-sites.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";

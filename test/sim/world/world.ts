@@ -30,7 +30,7 @@ import { isStrong, type Scenario } from "../scenario/scenario.ts";
 import { GroupStates } from "../states/group-states.ts";
 import type { Trace } from "./trace.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
-import { Turns } from "../../../src/simulation/test-cluster/seeded/turns.ts";
+import { Turns } from "../../../src/testing/seeded/turns.ts";
 import { Programs } from "./programs.ts";
 
 /** What a correct wall clock shows at instant 0. */

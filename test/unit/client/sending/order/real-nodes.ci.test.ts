@@ -1,7 +1,7 @@
 // The parts of the call order that depend on what nodes do, in each mode. The nodes run on virtual time.
 import { expect, test } from "vitest";
 import { KvClient, type PutOptions } from "../../../../../src/client/client.ts";
-import { simulate } from "../../../../../src/simulation/test-cluster/testing.ts";
+import { simulate } from "../../../../../src/testing/testing.ts";
 import { errorOf } from "../../support.ts";
 import { Gateway } from "./gateway.ts";
 

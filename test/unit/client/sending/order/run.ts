@@ -2,10 +2,7 @@
 // calls on two keys of three real nodes, while requests are aborted, lost and delayed, and nodes fail.
 import process from "node:process";
 import { KvClient, KvError } from "../../../../../src/client/client.ts";
-import {
-  simulate,
-  type SimulatedCluster,
-} from "../../../../../src/simulation/test-cluster/testing.ts";
+import { simulate, type SimulatedCluster } from "../../../../../src/testing/testing.ts";
 import { BUCKET, CALLS, KEYS } from "./calls.ts";
 import { Gateway } from "./gateway.ts";
 import { isLinearizable, type Operation } from "./history.ts";
