@@ -27,8 +27,6 @@ import type {
   ReadResult,
   SentRequest,
   ValueLimits,
-  AgreedWriteId,
-  WriteIdLookup,
   WriteRequest,
   WriteResult,
 } from "../ports/operations.ts";
@@ -61,8 +59,6 @@ import { labelOfWrite } from "../core/key-operations.ts";
 import type { Intent } from "../core/version/strong/intent.ts";
 import { resolveIntent } from "./intents/resolve.ts";
 import { Transactions } from "./transactions/transactions.ts";
-import { lookupRequestOf, agreeOnId } from "./retries/write-id-lookup.ts";
-import { idPolicyOf } from "../core/attempts/id-policy.ts";
 import { assert } from "../core/assert.ts";
 import { hex } from "../core/encoding/bytes.ts";
 
@@ -261,32 +257,6 @@ export class Coordinator implements Operations {
     return protocol.write(write, this.#modules);
   }
 
-  async agreeOnWriteId(lookup: WriteIdLookup): Promise<AgreedWriteId> {
-    const { clock, clusterConfig } = this.#modules;
-    const admission = this.#admission;
-    const request = lookupRequestOf(lookup);
-    const operation = keyWriteOf(request, request.timeoutMs);
-    const { refused, timeoutMs } = operation;
-    const begun = clock.now();
-    const until = admission.deadlineOf(begun, timeoutMs);
-    // A node that was frozen during the finalisation must learn of it first: a repeat may have used the current id.
-    await admission.caughtUp(refused, until, operation);
-    if (routeOf(operation, clusterConfig()).needsLease)
-      await admission.awaitLease(refused, until, operation);
-    const { mustCheck, preferred } = idPolicyOf(clusterConfig(), lookup, clock.wallMs());
-    if (!mustCheck) return { writeId: lookup[preferred], isStored: false };
-    checkWritable(clusterConfig(), request.bucket, refused);
-    const { target, quorum: w, version, needsLease } = routeOf(operation, clusterConfig());
-    const about = { op: "read", mode: target.properties.mode, key: target.key, request } as const;
-    return admission.run({ ...about, timeoutMs, begun, refused, version, needsLease }, (deadline) =>
-      agreeOnId(
-        { ...lookup, preferred },
-        { request, content: undefined, target, w, deadline },
-        this.#modules,
-      ),
-    );
-  }
-
   /** Checks a put before its value is uploaded. It reserves nothing, and `write` repeats the checks. */
   checkPut(request: Omit<WriteRequest, "content">): ValueLimits | Promise<ValueLimits> {
     const { clock, clusterConfig } = this.#modules;
@@ -378,15 +348,6 @@ export class Coordinator implements Operations {
   caughtUp(outcome: Outcome, timeoutMs?: number): Promise<void> | undefined {
     const until = this.#admission.deadlineOf(this.#modules.clock.now(), timeoutMs);
     return this.#admission.caughtUp(outcome, until);
-  }
-
-  hasCurrentConfig(): boolean {
-    const { awaitLease, caughtUp, clock } = this.#modules;
-    const now = clock.now();
-    const wait = caughtUp("not-applied", now) ?? awaitLease("not-applied", now);
-    // Nobody waits for it, and it ends at once.
-    wait?.catch(() => undefined);
-    return wait === undefined;
   }
 
   locate(bucket: BucketName, key: Key): Placement {

@@ -95,9 +95,9 @@ export function writePlanOf(
   modules: Pick<ProtocolModules, "clock" | "generateWriteId" | "reusedNames">,
   { action, condition, context }: Pick<ForwardPlan, "action" | "condition" | "context"> = PLAIN,
 ): ForwardPlan {
-  const { ttlSeconds, keepTtl, attempt, update } = request;
+  const { ttlSeconds, keepTtl, isPermanent, attempt, update } = request;
   checkNotDelayed(request, modules);
-  const { properties, key, preferenceList, extra, replicas, isPermanent } = target;
+  const { properties, key, preferenceList, extra, replicas } = target;
   const writeId = request.writeId ?? modules.generateWriteId();
   // `sentAfter` is a lower bound on when the client sent this attempt; a request without one is being sent right now.
   // Replicas remember write ids for a limited time, so they need its age to detect a duplicate.

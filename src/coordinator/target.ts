@@ -8,7 +8,6 @@ import { partitionOfRecordKey, recordKey, type RecordKey } from "../core/record-
 import type { Placement, QuorumChoice } from "../ports/operations.ts";
 import { checkReadable, type Mirror } from "../core/mirror/mirror.ts";
 import { coveringR } from "../core/buckets/quorum-transition.ts";
-import { isFinal } from "../core/layout/finalisation.ts";
 
 // Routing: looks up a request's bucket, replicas and quorum size in the cluster configuration, before any replica is
 // contacted.
@@ -26,14 +25,9 @@ export interface Target {
   readonly epoch: number;
   /** Set if the bucket is replicated to or from another cluster. */
   readonly mirror?: Mirror | undefined;
-  /** The request is a put with `ttl=none`, and every node that may run it knows that flag. */
-  readonly isPermanent?: true | undefined;
 }
 
-const PERMANENT_PUTS_SINCE = "0.12.0";
-
 interface BucketRequest extends ModeChoices {
-  readonly isPermanent?: boolean | undefined;
   readonly bucket: BucketName;
 }
 
@@ -49,9 +43,7 @@ export function targetOf(
   const { list: preferenceList, extra } = replicas;
   const epoch = layout.epoch.number;
   const mirror = config.mirrors?.get(request.bucket);
-  const isPermanent =
-    request.isPermanent === true && knowsPermanentPuts(config, properties) ? true : undefined;
-  return { properties, key: address, replicas, preferenceList, extra, epoch, mirror, isPermanent };
+  return { properties, key: address, replicas, preferenceList, extra, epoch, mirror };
 }
 
 /**
@@ -80,24 +72,7 @@ export function bucketFor(config: ClusterConfig, request: BucketRequest): Bucket
   // Rejects a bucket that is still being copied from another cluster, with `bucket-not-ready`.
   checkReadable(config, request.bucket);
   checkModeCompatibility(request.bucket, properties.mode, request);
-  if (request.isPermanent === true) checkPermanentPut(config, properties);
   return properties;
-}
-
-/**
- * A sequencer of an earlier release ignores the flag. It would give the value the bucket's TTL, and hash the write
- * differently, so that a retry at another sequencer would look like a reused write id. Until the upgrade is finalised,
- * such a put is therefore refused if the bucket has a TTL, and is otherwise an ordinary one.
- */
-function knowsPermanentPuts(config: ClusterConfig, { mode }: Bucket): boolean {
-  return mode === "lww" || isFinal(config, PERMANENT_PUTS_SINCE);
-}
-
-function checkPermanentPut(config: ClusterConfig, bucket: Bucket): void {
-  const { mode, ttlSeconds } = bucket;
-  if (ttlSeconds === undefined || knowsPermanentPuts(config, bucket)) return;
-  const detail = `a put to a ${mode} bucket cannot override its default TTL with ttl=none until the upgrade to ${PERMANENT_PUTS_SINCE} is finalised; see \`kv upgrade status\``;
-  throw new KvError("upgrade-incomplete", detail);
 }
 
 /** @throws KvError `bucket-not-found` */

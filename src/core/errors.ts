@@ -25,7 +25,7 @@ export const ERRORS = {
   "parameter-invalid": { status: 400, outcome: "not-applied", retry: "no" },
   "header-invalid": { status: 400, outcome: "not-applied", retry: "no" },
   "digest-unmet": { status: 400, outcome: "not-applied", retry: "same-write-id" },
-  // Status 400, because clients of 0.11.0 then send the call again by itself.
+  // Status 400, because a client that does not know the code then sends the call again by itself.
   "operation-skipped": { status: 400, outcome: "not-applied", retry: "same-write-id" },
   "route-not-found": { status: 404, outcome: "not-applied", retry: "no" },
   "bucket-not-found": { status: 404, outcome: "not-applied", retry: "no" },

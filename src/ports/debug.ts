@@ -66,8 +66,8 @@ export interface DebugState {
   readonly options: object;
   /** Recent log lines, the oldest first. */
   readonly events: readonly object[];
-  /** The node's clock, in Unix milliseconds. A node of 0.11.0 sends neither this nor `jobs`. */
-  readonly nowMs?: number;
+  /** The node's clock, in Unix milliseconds. */
+  readonly nowMs: number;
   /** Those of the main process, by name. */
-  readonly jobs?: readonly JobStatus[];
+  readonly jobs: readonly JobStatus[];
 }

@@ -209,10 +209,10 @@ export interface Pauses {
   /**
    * Pauses writes to `strong` buckets for at most a second, and ends the transactions in flight. A member may miss the
    * pause, so only the second part is guaranteed.
-   * @throws KvError `members-missing`, `upgrade-incomplete`
+   * @throws KvError `members-missing`
    */
   pause(scope?: PauseScope): Promise<Paused>;
-  /** Ends the pause early. @throws KvError `upgrade-incomplete` */
+  /** Ends the pause early. */
   resume(): Promise<void>;
   /** Makes the members log the keys that transactions use, and ends those in flight. @param id unique */
   trackKeys(id: string): Promise<UsedKeys>;

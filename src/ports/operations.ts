@@ -1,4 +1,3 @@
-import type { IdCircumstances } from "../core/attempts/id-policy.ts";
 import type { BucketProperties, Durability } from "../core/buckets/bucket.ts";
 import type { Explanation } from "../core/explain/explanation.ts";
 import type { KvError, Outcome } from "../core/errors.ts";
@@ -102,24 +101,6 @@ export interface WriteRequest extends Traced, KeyAddress, Queued {
   readonly arrival?: RequestArrival | undefined;
   /** As in {@link ReadRequest}. The write supersedes what the session has seen of the key. */
   readonly session?: string | undefined;
-}
-
-/** A write with an `Idempotency-Key`, and the two ids that its attempts may have (`core/attempts/derived-id.ts`). */
-export interface WriteIdLookup
-  extends
-    Traced,
-    KeyAddress,
-    IdCircumstances,
-    Pick<WriteRequest, "arrival" | "attempt" | "condition" | "sentAfter" | "timeoutMs" | "update"> {
-  readonly formerId: WriteId;
-  readonly currentId: WriteId;
-  readonly w?: QuorumChoice | undefined;
-}
-
-export interface AgreedWriteId {
-  readonly writeId: WriteId;
-  /** The key was found to have this id from an earlier attempt. */
-  readonly isStored: boolean;
 }
 
 /** How a request reached this node. */
@@ -373,12 +354,6 @@ export interface Operations {
   watch(request: ReadRequest, isChanged: (found: ReadResult) => boolean): Promise<ReadResult>;
   write(request: WriteRequest): Promise<WriteResult>;
   /**
-   * The id that a write with an `Idempotency-Key` must take: the same for all its attempts. It applies nothing.
-   *
-   * @throws KvError as a write does, also if the replicas cannot tell
-   */
-  agreeOnWriteId(lookup: WriteIdLookup): Promise<AgreedWriteId>;
-  /**
    * Checks a put before its value is read, so that the client does not upload a value that would be rejected anyway.
    * It reserves nothing, and `write` repeats the checks.
    *
@@ -417,8 +392,6 @@ export interface Operations {
    * @throws KvError `starting-or-draining` with this outcome if it does not arrive within the request's timeout
    */
   caughtUp(outcome: Outcome, timeoutMs?: number): Promise<void> | undefined;
-  /** Whether this node knows of no newer cluster configuration, and has the lease that rules one out. */
-  hasCurrentConfig(): boolean;
   locate(bucket: BucketName, key: Key): Placement;
   /** What each replica currently stores. This uses no quorum, and therefore gives no consistency guarantee. */
   explain(request: ExplainRequest): Promise<ExplainResult>;

@@ -70,7 +70,7 @@ beforeAll(async () => {
       nonce: "0123456789abcdef0123456789abcdef",
       run: "0011223344556677",
     }),
-    ...nodeInfoHeaders({ release: VERSION, features: [], since: 0, identity: undefined }),
+    ...nodeInfoHeaders({ release: VERSION, since: 0, identity: undefined }),
   };
 });
 afterAll(() => cluster.stop());

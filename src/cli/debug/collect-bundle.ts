@@ -3,7 +3,7 @@ import { isNodeId } from "../../core/ids.ts";
 import { VERSION } from "../../core/releases/build.ts";
 import type { DebugState } from "../../ports/debug.ts";
 import { causeOf } from "../status/examine.ts";
-import { jobReportOf, NO_JOB_REPORT } from "./jobs.ts";
+import { jobReportOf } from "./jobs.ts";
 import { queryBytes, queryJson, type Target } from "./query.ts";
 
 type Files = ReadonlyMap<string, Uint8Array | string>;
@@ -74,14 +74,11 @@ async function collectNode(target: Target): Promise<Collected> {
   if (state !== undefined) {
     files.set("options.json", jsonText(state.options));
     files.set("runtime.json", jsonText(state.runtime));
+    files.set("jobs.json", jsonText(jobReportOf(state)));
     files.set("events.jsonl", state.events.map((event) => `${JSON.stringify(event)}\n`).join(""));
   }
   const node = status?.node ?? state?.node ?? null;
   const problems = [...new Set(errors.map((error) => causeOf(error, endpoint)))];
-  const jobs = state && jobReportOf(state);
-  if (jobs !== undefined) files.set("jobs.json", jsonText(jobs));
-  // Such a node has given all that it has, so the bundle still counts as complete.
-  else if (state !== undefined) problems.push(NO_JOB_REPORT);
   const collected = node === null ? "nothing" : errors.length > 0 ? "part" : "all";
   const entry = { node, endpoint, collected, problems } as const;
   return { entry, files, errors, ...(status !== undefined && { status }) };

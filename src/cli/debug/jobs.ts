@@ -4,8 +4,6 @@ import type { JobStatus } from "../../ports/jobs.ts";
 import type { Output } from "../output/output.ts";
 import { escapeInline } from "../output/terminal-text.ts";
 
-export const NO_JOB_REPORT = "no report of background jobs, because the node runs 0.11.0";
-
 /** One node's jobs, as `kv debug jobs -o json` prints them and a bundle stores them. */
 export interface JobReport {
   readonly node: string;
@@ -14,9 +12,8 @@ export interface JobReport {
   readonly jobs: readonly JobStatus[];
 }
 
-/** @returns undefined for a node of 0.11.0 */
-export function jobReportOf({ node, nowMs, jobs }: DebugState): JobReport | undefined {
-  return nowMs === undefined || jobs === undefined ? undefined : { node, nowMs, jobs };
+export function jobReportOf({ node, nowMs, jobs }: DebugState): JobReport {
+  return { node, nowMs, jobs };
 }
 
 /** Prints a row for each job, and then what blocks them and their last errors, which are too long for a column. */

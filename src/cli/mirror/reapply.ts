@@ -9,7 +9,6 @@ import type { Output } from "../output/output.ts";
 import { exactExpiry } from "../rows/exact-expiry.ts";
 import { linesOf, type Line } from "../rows/lines.ts";
 import { ordered } from "../rows/ordered.ts";
-import { PermanentPuts } from "../rows/permanent-puts.ts";
 import { unexpiredOf } from "../rows/row-writer.ts";
 import { parseRow, withExplicitExpiries, type Row } from "../rows/row.ts";
 import type { ComparedVersion } from "./mirror-client.ts";
@@ -27,7 +26,6 @@ export async function reapply(
 ): Promise<number> {
   const counts = { applied: 0, changed: 0, ignored: 0 };
   const modes = new Map<string, string>();
-  const puts = new PermanentPuts(kv, options);
   const apply = async ({ bytes, number }: Line): Promise<Result> => {
     const saved = jsonObject(bytes);
     const [fields, peer] = [fieldsOf(saved?.get("row")), saved?.get("peer")];
@@ -38,7 +36,7 @@ export async function reapply(
     if (!modes.has(bucket)) modes.set(bucket, (await kv.admin.bucket(bucket, options)).mode);
     const row = withExplicitExpiries(parseRow(fields));
     const key = { row, peer, isStrong: modes.get(bucket) === "strong" };
-    const result = await writeUnlessChanged(key, { ...options, bucket }, { kv, puts });
+    const result = await writeUnlessChanged(key, { ...options, bucket }, kv);
     if (result === "changed") await output.note(`line ${number}: skipped a key that has changed`);
     return result;
   };
@@ -52,7 +50,7 @@ export async function reapply(
 async function writeUnlessChanged(
   { row, peer, isStrong }: { row: Row; peer: readonly ComparedVersion[]; isStrong: boolean },
   options: CallOptions & { readonly bucket: string },
-  { kv, puts }: { readonly kv: KvClient; readonly puts: PermanentPuts },
+  kv: KvClient,
 ): Promise<Result> {
   const read = await kv.get(row.key, options);
   const nowMs = Date.now();
@@ -70,7 +68,7 @@ async function writeUnlessChanged(
   try {
     for (const { value, contentType, contentEncoding, ...end } of contents) {
       const put = { ...guarded, contentType, contentEncoding, ...exactExpiry(end, nowMs) };
-      if (value) await puts.send(put, (sent) => kv.put(row.key, value, sent));
+      if (value) await kv.put(row.key, value, put);
       else if (read.kind !== "absent") await kv.delete(row.key, guarded);
     }
   } catch (error) {

@@ -8,7 +8,6 @@ import { openClient } from "../open-client.ts";
 import { endpointsOf, type EndpointFlags } from "../settings/global-flags.ts";
 import { Groups } from "./groups.ts";
 import { NodeClock } from "./node-clock.ts";
-import { PermanentPuts } from "./permanent-puts.ts";
 import type { Concurrency } from "./concurrency.ts";
 import { withoutUndefined } from "../../client/arguments.ts";
 
@@ -59,7 +58,6 @@ export class RowClient implements AsyncDisposable {
   readonly timeouts: TimeoutClock;
   readonly clock: NodeClock;
   readonly #client: KvClient;
-  readonly #puts: PermanentPuts;
   /** Ends all calls. */
   readonly #signal: AbortSignal;
   /** Separate, so that reads do not wait for the fsync of writes. */
@@ -76,7 +74,6 @@ export class RowClient implements AsyncDisposable {
     { clock, timeouts, signal }: { clock: NodeClock; timeouts: TimeoutClock; signal: AbortSignal },
   ) {
     this.#client = client;
-    this.#puts = new PermanentPuts(client, { signal, timeoutMs: ROW_TIMEOUT_MS });
     this.timeouts = timeouts;
     this.clock = clock;
     this.#signal = signal;
@@ -148,18 +145,9 @@ export class RowClient implements AsyncDisposable {
   }
 
   /** @param value null: deletes the key */
-  put(key: Uint8Array, value: Uint8Array | null, options: RowPutOptions): Promise<WriteResult> {
-    const writeId = options.writeId ?? crypto.randomUUID();
-    return this.#puts.send({ ...options, writeId }, (sent) => this.#put(key, value, sent));
-  }
-
-  async #put(
-    key: Uint8Array,
-    value: Uint8Array | null,
-    input: RowPutOptions,
-  ): Promise<WriteResult> {
+  async put(key: Uint8Array, value: Uint8Array | null, input: RowPutOptions): Promise<WriteResult> {
     const given = value === null ? { ...input, ...WITHOUT_CONTENT } : input;
-    const { timeoutMs, writeId, ...options } = withoutUndefined(given);
+    const { timeoutMs, writeId = crypto.randomUUID(), ...options } = withoutUndefined(given);
     const deadline = this.timeouts.now() + timeoutMs;
     const operation: BatchOperation =
       value === null

@@ -10,16 +10,12 @@ const CLOCK_OFFSET_MS_MIN = 2_000;
 /** How far the node's clock was ahead of this machine's at a read, as in a test cluster whose time was advanced. */
 const clockOffsetsMs = new WeakMap<ReadResult, number>();
 
-/** The reads of a `siblings` bucket that has a default TTL. Only those need `ttl=none`, which 0.11.0 rejects. */
-const withDefaultTtl = new WeakSet<ReadResult>();
-
-/** {@link interpretReading} for the read of an update, which also notes the node's clock and the bucket's TTL. */
+/** {@link interpretReading} for the read of an update, which also notes the node's clock. */
 export function interpretTimedReading(response: HttpResponse): ReturnType<typeof interpretReading> {
   const result = interpretReading(response);
   const offsetMs = Date.parse(response.headers.get("date") ?? "") + 500 - Date.now();
   if ("value" in result && Math.abs(offsetMs) >= CLOCK_OFFSET_MS_MIN)
     clockOffsetsMs.set(result.value, offsetMs);
-  if ("value" in result && response.headers.has("kv-default-ttl")) withDefaultTtl.add(result.value);
   return result;
 }
 
@@ -45,6 +41,5 @@ export function keptTtlOf(reading: ReadResult): Ttl {
 function remainingTtlOf(reading: ReadResult): Ttl["ttlSeconds"] {
   const ends = contentsOf(reading).map(({ expiresAt }) => Date.parse(expiresAt ?? ""));
   const remainingMs = Math.max(...ends) - Date.now() - (clockOffsetsMs.get(reading) ?? 0);
-  if (!Number.isNaN(remainingMs)) return Math.max(1, remainingMs) / 1_000;
-  return withDefaultTtl.has(reading) ? null : undefined;
+  return Number.isNaN(remainingMs) ? null : Math.max(1, remainingMs) / 1_000;
 }

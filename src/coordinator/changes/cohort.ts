@@ -8,8 +8,6 @@ import {
 import { commonStart, isAtOrBefore, leadOf } from "../../core/changes/cursor-order.ts";
 import { KvError } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { isFinal } from "../../core/layout/finalisation.ts";
-import { WITH_LAST_SINCE } from "../../core/messages/changes.ts";
 import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
 import { placementIn, type ChangesPage } from "./plan.ts";
 import { partOfPage } from "./shared-page.ts";
@@ -46,8 +44,7 @@ export class Cohort {
   ) {
     this.since = first.since;
     const { bucket, prefix } = first;
-    const canShare = isFinal(clusterConfig, WITH_LAST_SINCE) && clusterConfig.buckets.has(bucket);
-    if (tokens.size === 1 || !canShare) return;
+    if (tokens.size === 1 || !clusterConfig.buckets.has(bucket)) return;
     const { members } = placementIn(clusterConfig, bucket);
     const scope = { feed: { bucket, prefix }, clusterConfig, members };
     const own = logCursorOf(scope, first.since);

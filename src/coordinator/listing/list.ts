@@ -22,8 +22,6 @@ interface ListPlan extends PagePlan {
   readonly deadline: Deadline;
   /** Values expired at this timestamp are not listed, regardless of the replicas' clocks. */
   readonly clock: HlcTimestamp;
-  /** Whether all replicas understand `delimiter` and `namesOnly`. If not, they list every key with its record. */
-  readonly hasExtendedRequests: boolean;
 }
 
 export interface ListModules extends QueryModules {
@@ -68,12 +66,12 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
     return { page, acked: 0, work: 0 };
   }
   const aliveAt = timestamps.reading();
-  const namesOnly = plan.hasExtendedRequests && sizes === undefined && !withValues;
+  const namesOnly = sizes === undefined && !withValues;
   const common = { groups, aliveAt, namesOnly, deadline, sizes, withValues };
   const halfway = (clock.now() + deadline.at) / 2;
   let [acked, work, latest] = [Infinity, 0, plan.clock];
   for (let rounds = 1; ; rounds++) {
-    const skipsFolders = plan.hasExtendedRequests && !page.isInDoubtfulFolder;
+    const skipsFolders = !page.isInDoubtfulFolder;
     const delimiter = skipsFolders ? plan.delimiter : undefined;
     const range = { ...plan.range, after: page.last };
     const wanted = page.entriesWanted;

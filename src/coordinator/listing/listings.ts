@@ -1,7 +1,6 @@
 import { exhaustiveR } from "../../core/buckets/quorum-transition.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { isFinal } from "../../core/layout/finalisation.ts";
 import type { CursorTokens } from "../../core/listing/cursor-tokens.ts";
 import {
   partitionKeyOfSelection,
@@ -26,8 +25,6 @@ import { list, listHedging, type ListModules } from "./list.ts";
 const LISTS_MAX = 16;
 /** The same for range reads: listings that are confined to one partition, and so cost much less. */
 const RANGE_READS_MAX = 256;
-/** The first release whose replicas take `delimiter` and `namesOnly`. */
-const EXTENDED_REQUESTS_SINCE = "0.12.0";
 
 interface ListingsModules extends Omit<ListModules, "hedging"> {
   readonly admission: Admission;
@@ -133,7 +130,6 @@ export class Listings {
         groups: this.#groups.of(layout, properties, { partition, shard: segment, rOf }),
         limit,
         delimiter,
-        hasExtendedRequests: isFinal(config, EXTENDED_REQUESTS_SINCE),
         deadline,
         sizes,
         withValues,

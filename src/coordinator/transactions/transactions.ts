@@ -140,7 +140,7 @@ export class Transactions {
       if (write === undefined) return undefined;
       checkNotDelayed(write, this.#modules);
       const { content, update, ttlSeconds, keepTtl, mustNotGrow } = write;
-      const { isPermanent } = operation.target;
+      const isPermanent = operation.write?.kind === "put" ? operation.write.isPermanent : undefined;
       const stored = { content, update, ttlSeconds, keepTtl, isPermanent };
       const identity = writeIdentity({ writeId, ...stored });
       return { ...stored, mustNotGrow, identity, sentAfter, isRetry };
@@ -296,9 +296,8 @@ function place<T extends TransactionOperation>(
   }
   const indexes = new Map<string, number>();
   return keys.map((one, index) => {
-    const { bucket, key, write } = one;
-    const isPermanent = write?.kind === "put" && write.isPermanent;
-    const target = targetOf(config, { bucket, key, isPermanent });
+    const { bucket, key } = one;
+    const target = targetOf(config, { bucket, key });
     const { mode } = target.properties;
     if (mode !== "strong") {
       const detail = `bucket '${bucket}' has mode ${mode}, but transactions need strong buckets: kv bucket create NAME --mode strong`;

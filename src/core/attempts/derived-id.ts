@@ -1,13 +1,10 @@
 import { KvError } from "../errors.ts";
 import type { WriteId } from "../ids.ts";
 
-// A node derives a write id from an `Idempotency-Key` (docs/design/017-write-ids.md). The current id hashes the key and
-// the user. The former id, the only one that release 0.11.0 knows, also hashes the request. `id-policy.ts` chooses.
-
-export const CURRENT_IDS_SINCE = "0.12.0";
+// A node derives a write id from an `Idempotency-Key` and its user (docs/design/017-write-ids.md).
 
 export const DERIVED_ID_PREFIX = "idem.";
-/** Both kinds of ids begin with this. */
+/** Every derived id begins with this, except the stored ones of release 0.9.0. */
 export const CANONICAL_ID_PREFIX = `${DERIVED_ID_PREFIX}c.`;
 
 interface Identified {

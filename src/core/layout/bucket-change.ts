@@ -172,7 +172,7 @@ function withBucket(
   }
   if (before) return withStoredBucket(config, name, withTransition(config, before, after));
   const origin = { n: after.n, isNDefault: wanted.n === undefined };
-  return withStoredBucket(config, name, withOriginOfN(config, after, origin));
+  return withStoredBucket(config, name, withOriginOfN(after, origin));
 }
 
 /** The request that created a bucket under an earlier release must still succeed when it is repeated. */

@@ -16,9 +16,7 @@ export interface Finalisation {
    * The cluster identity: 16 random hex digits that distinguish this cluster from all others, even of the same name.
    */
   readonly identity: string;
-  /** When an earlier release finalised the upgrade, in Unix milliseconds. See `core/membership/peer-rejection.ts`. */
-  readonly upgradedAtMs?: number;
-  /** When the upgrade that changed the derived write ids was finalised (`attempts/id-policy.ts`); not in a new cluster. */
+  /** When release 0.12.0 finalised its upgrade, in Unix milliseconds. See `core/membership/peer-rejection.ts`. */
   readonly idsSwitchedAtMs?: number;
 }
 

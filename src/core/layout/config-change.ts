@@ -257,7 +257,6 @@ function parseFinaliseChange(json: Readonly<Record<string, unknown>>): FinaliseC
       kind: "finalise",
       release: finalisation.release,
       identity: finalisation.identity,
-      ...(typeof json["atMs"] === "number" && { atMs: json["atMs"] }),
     }
   );
 }

@@ -2,7 +2,6 @@ import { N_DEFAULT } from "../buckets/bucket-properties.ts";
 import { DEFAULT_BUCKET, majority } from "../buckets/bucket.ts";
 import type { BucketName } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
-import { isFinal } from "./finalisation.ts";
 import { refusedMembers } from "./member-change.ts";
 import type { WantedSizes } from "./quorum-resize.ts";
 import type { Bucket } from "./replica-set.ts";
@@ -10,19 +9,16 @@ import type { Bucket } from "./replica-set.ts";
 // A cluster of one or two members cannot give a bucket the default of three replicas. So a bucket with fewer records
 // whether anybody chose that (`isNDefault`), and if not, gets three once the cluster can hold them.
 
-/** Earlier releases reject a bucket with the field. */
-const RECORDED_SINCE = "0.12.0";
 /** How many buckets a refusal names. */
 const NAMED_MAX = 5;
 
 /** The bucket with the record of where its N comes from; the same object if that is unchanged. */
 export function withOriginOfN(
-  config: Pick<ClusterConfig, "finalisation">,
   bucket: Bucket,
   { n, isNDefault }: { readonly n: number; readonly isNDefault: boolean },
 ): Bucket {
   const isNews = n < N_DEFAULT && bucket.isNDefault !== isNDefault;
-  return isNews && isFinal(config, RECORDED_SINCE) ? { ...bucket, isNDefault } : bucket;
+  return isNews ? { ...bucket, isNDefault } : bucket;
 }
 
 /** The sizes that a rebalance to this many members gives a bucket unasked; undefined if it keeps its own. */

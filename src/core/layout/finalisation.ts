@@ -1,4 +1,3 @@
-import { CURRENT_IDS_SINCE } from "../attempts/derived-id.ts";
 import { hex } from "../encoding/bytes.ts";
 import { KvError } from "../errors.ts";
 import { fieldsOf } from "../encoding/json-fields.ts";
@@ -20,8 +19,6 @@ import { parseVoters } from "./voters.ts";
 /** Finalises an upgrade: from now on, the cluster accepts only this release and later ones. */
 export interface FinaliseChange extends Pick<Finalisation, "release" | "identity"> {
   readonly kind: "finalise";
-  /** When it was requested, in Unix milliseconds. Not set at the start of a cluster, which has served no client. */
-  readonly atMs?: number | undefined;
   /** The first voters, with their data directory ids. Only for a cluster that has none. */
   readonly voters?: Readonly<Record<string, string>> | undefined;
 }
@@ -91,18 +88,10 @@ export function finalised(config: ClusterConfig, change: FinaliseChange): Cluste
   // a member that misses it needs no lease and serves on. `votedSince` marks that version, so that it takes effect only
   // when every member has it.
   const firstVoters = config.voters === undefined ? parseVoters(change.voters) : undefined;
-  // Only this one finalisation dates the switch. A later one would make writes take the former ids again.
-  const switchesIds =
-    !isFinal(config, CURRENT_IDS_SINCE) && !isEarlier(change.release, CURRENT_IDS_SINCE);
-  const idsSwitchedAtMs = switchesIds ? change.atMs : config.finalisation?.idsSwitchedAtMs;
   return {
     ...config,
     version: config.version + 1,
-    finalisation: {
-      release: change.release,
-      identity,
-      ...(idsSwitchedAtMs !== undefined && { idsSwitchedAtMs }),
-    },
+    finalisation: { release: change.release, identity },
     ...(firstVoters && { voters: firstVoters, votedSince: config.version + 1 }),
   };
 }
@@ -117,17 +106,9 @@ export function parseFinalisation(json: unknown): Finalisation | undefined {
   if (!isRelease(release) || typeof identity !== "string") return undefined;
   // The identity is `IDENTITY_BYTES` (8) bytes in hexadecimal.
   if (!/^[0-9a-f]{16}$/.test(identity)) return undefined;
-  const [upgradedAtMs, idsSwitchedAtMs] = [
-    fields?.get("upgradedAtMs"),
-    fields?.get("idsSwitchedAtMs"),
-  ];
+  const idsSwitchedAtMs = fields?.get("idsSwitchedAtMs");
   if (!isEarlier(FORMAT_RELEASE, release))
-    return {
-      release,
-      identity,
-      ...(typeof upgradedAtMs === "number" && { upgradedAtMs }),
-      ...(typeof idsSwitchedAtMs === "number" && { idsSwitchedAtMs }),
-    };
+    return { release, identity, ...(typeof idsSwitchedAtMs === "number" && { idsSwitchedAtMs }) };
   const detail = `the cluster's upgrade to ${release} is final, and this is ${FORMAT_RELEASE}: start the node with ${release} or a later release`;
   throw new KvError("directory-refused", detail);
 }

@@ -319,7 +319,7 @@ function resized(
     const bucket =
       given === undefined
         ? stored
-        : withOriginOfN(config, stored, { n: given, isNDefault: given === members });
+        : withOriginOfN(stored, { n: given, isNDefault: given === members });
     const { next: pending, ...current } = bucket;
     // This plan's request takes precedence over that of the rebalance in progress (`pending`), and then the default.
     const sizes = wanted.get(name) ?? pending ?? grownSizes(config, name, bucket, members);

@@ -3,6 +3,7 @@ import type { NodeId } from "../ids.ts";
 import type { ClusterConfig, Finalisation } from "../layout/cluster-config.ts";
 import { isAtBaseline } from "../layout/finalisation.ts";
 import { successorOf } from "../layout/replacements.ts";
+import type { MirrorConfig } from "../mirror/mirror.ts";
 import {
   BASELINE,
   FORMAT_RELEASE,
@@ -21,13 +22,13 @@ import { refusalKindOf } from "./refusal-kind.ts";
 // cluster gets it when it first finalises a release, which a new cluster does once all its members are connected.
 
 /**
- * For this long after it has finalised an upgrade, release 0.11.0 may derive another write id from an `Idempotency-Key`
- * than this release does. A retry that met a node of each would apply twice.
+ * Release 0.12.0 may derive another write id from an `Idempotency-Key` than this release does: until its cluster and the
+ * other site of each mirror are finalised, and for this long afterwards. A retry that met a node of each would apply twice.
  */
 const OTHER_WRITE_IDS_MS = 20 * 60_000;
 
 /** What a node knows when it receives a peer's node info. */
-interface LocalNode extends Pick<NodeInfo, "directoryId" | "remembered"> {
+interface LocalNode extends Pick<NodeInfo, "directoryId" | "remembered">, MirrorConfig {
   readonly id: NodeId;
   /** The last finalised upgrade, with its release and the cluster identity. Earlier releases can no longer join. */
   readonly finalisation: Finalisation | undefined;
@@ -122,24 +123,40 @@ function releaseRefusal(
     since,
   }: { readonly peer: NodeId; readonly release: string; readonly since: number | undefined },
 ): string | undefined {
-  const { id, finalisation, wallMs } = local;
+  const { id, finalisation } = local;
   const stopAll = `stop all nodes and start them on ${FORMAT_RELEASE}`;
   if (finalisation !== undefined && isAtBaseline(local)) {
-    const { release: final, upgradedAtMs = -Infinity } = finalisation;
+    const { release: final } = finalisation;
     if (isEarlier(release, final))
       return `this cluster's upgrade to ${final} is final: start '${peer}' with ${final} or a later release`;
-    const untilMs = upgradedAtMs + OTHER_WRITE_IDS_MS;
-    if (!isEarlier(release, FORMAT_RELEASE) || wallMs >= untilMs) return undefined;
-    return `the upgrade to ${final} was finalised under ${OTHER_WRITE_IDS_MS / 60_000} minutes ago: wait ${Math.ceil((untilMs - wallMs) / 60_000)} min, and '${id}' connects to it`;
+    return isEarlier(release, FORMAT_RELEASE) ? otherWriteIdsRefusal(local) : undefined;
   }
   if (isEarlier(release, BASELINE))
     return `'${id}' needs peers on ${BASELINE} or later: ${stopAll}`;
-  // Below the baseline, a node of 0.11.0 serves clients with features switched off, unless the cluster is new. A node
+  // Below the baseline, a node of 0.12.0 serves clients with features switched off, unless the cluster is new. A node
   // without a configuration must connect, to learn whether the cluster is below it at all.
   const isNewCluster = finalisation === undefined && local.since === 0 && since === 0;
   if (!isEarlier(release, FORMAT_RELEASE) || isNewCluster || local.since === undefined)
     return undefined;
   return `the upgrade to ${BASELINE} is not final: start '${id}' on ${BASELINE} again, run \`kv upgrade finalise --yes\`, and upgrade ${OTHER_WRITE_IDS_MS / 60_000} minutes later; or ${stopAll}`;
+}
+
+/** See {@link OTHER_WRITE_IDS_MS}. */
+function otherWriteIdsRefusal(local: LocalNode): string | undefined {
+  const { id, finalisation, mirrors = [], since = 0, wallMs } = local;
+  const minutes = OTHER_WRITE_IDS_MS / 60_000;
+  let switchedAtMs = finalisation?.idsSwitchedAtMs ?? -Infinity;
+  // Connections are checked again at each configuration change, and a reseed must not split a running cluster. It may
+  // name a new peer before that has reported its release, which 0.12.0 also dates as a switch.
+  for (const [bucket, { idsSwitchedAtMs = Infinity, peerId, phase, upgradedPeerId }] of mirrors) {
+    const isPaired = peerId !== undefined && !["diverged", "joining", "removed"].includes(phase);
+    if (isPaired && upgradedPeerId !== peerId)
+      return `the other site of bucket '${bucket}' is not finalised at ${BASELINE}: start '${id}' on ${BASELINE} again, finalise that site or remove the mirror, and upgrade ${minutes} minutes later`;
+    if (idsSwitchedAtMs <= since) switchedAtMs = Math.max(switchedAtMs, idsSwitchedAtMs);
+  }
+  const leftMs = switchedAtMs + OTHER_WRITE_IDS_MS - wallMs;
+  if (leftMs <= 0) return undefined;
+  return `the upgrade to ${BASELINE} was finalised under ${minutes} minutes ago, here or at a mirror's other site: wait ${Math.ceil(leftMs / 60_000)} min, and '${id}' connects to it`;
 }
 
 function isOfOtherCluster(local: LocalNode, nodeInfo: NodeInfo): boolean {

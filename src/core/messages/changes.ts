@@ -48,13 +48,12 @@ export interface LogRequest extends PlacedBucket {
   readonly entriesMax: number;
   /** Whether to include each key's metadata: its record without the values. */
   readonly withMetadata: boolean;
-  /** Whether to include each entry's `last`. Only once the cluster is finalised at {@link WITH_LAST_SINCE}. */
+  /** Whether to include each entry's `last`. */
   readonly withLast?: boolean | undefined;
   /** Skips the entries that the log flags as not to be sent to the other site. */
   readonly withoutMirrored?: boolean | undefined;
 }
 
-export const WITH_LAST_SINCE = "0.12.0";
 export const LOG_ENTRIES_MAX = 1_000;
 /** The limit for a page without metadata, which only names the keys. */
 export const LOG_NAMES_MAX = 4_000;

@@ -49,11 +49,10 @@ export interface ListRequest {
   readonly aliveAt?: HlcTimestamp | undefined;
   /**
    * With `aliveAt`: once the replica has listed a key of a folder (`listing/folders.ts`), it skips the rest of that
-   * folder. The range may begin inside a folder, whose next live key is then listed. Needs a cluster that is finalised
-   * at 0.12.0.
+   * folder. The range may begin inside a folder, whose next live key is then listed.
    */
   readonly delimiter?: Uint8Array | undefined;
-  /** With `aliveAt`, and neither sizes nor values: entries may have {@link LIVE_MARKER}. Needs 0.12.0 too. */
+  /** With `aliveAt`, and neither sizes nor values: entries may have {@link LIVE_MARKER}. */
   readonly namesOnly?: boolean | undefined;
   /**
    * Instead of `aliveAt`: requests only these keys, even if deleted or expired. If only some replicas have listed a
@@ -80,7 +79,7 @@ const PAGE_CONTINUES = 0x33;
 const PAGE_ENDS = 0x55;
 /** Followed by `through`: the last key that the replica examined, after which the listing resumes. */
 const PAGE_HAS_THROUGH = 0x66;
-// The request's flags. Release 0.11.0 also sends 128, a hint to cache the records, which is ignored.
+// The request's flags.
 const WITH_RECENT = 1;
 const WITH_SIZES = 2;
 const WITH_VALUES = 4;

@@ -103,7 +103,7 @@ const FLAG_TTL = 8;
 const FLAG_ASYNC = 16;
 const FLAG_CONTEXT = 32;
 const FLAG_CONDITION = 64;
-/** Always set. Nodes of 0.11.0 read a message without it in another layout. */
+/** Always set: a message without it has the layout of an earlier release, and is rejected. */
 const FLAG_EFFECTS = 128;
 /** Marks a second byte of flags, which precedes W. W never has this bit. */
 const SECOND_FLAGS_MARK = 128;

@@ -1,11 +1,8 @@
 import type { User } from "../access/users.ts";
-import { CURRENT_IDS_SINCE } from "../attempts/derived-id.ts";
 import { KvError } from "../errors.ts";
 import type { HlcTimestamp } from "../hlc.ts";
-import type { ClusterConfig } from "../layout/cluster-config.ts";
-import { isFinal } from "../layout/finalisation.ts";
 import { isExpired } from "../version/version.ts";
-import { hasOutdatedPeer, type Mirror } from "./mirror.ts";
+import type { Mirror } from "./mirror.ts";
 import type { KeyedRecord, SiteState } from "./site-messages.ts";
 
 // A mirror sends records as they are stored, with their expired values, because the other site expires them by its own
@@ -24,7 +21,6 @@ export function withUsers(local: Mirror, { mirror: peer, requester }: SiteState)
 }
 
 interface Reading {
-  readonly config: Pick<ClusterConfig, "finalisation">;
   readonly mirror: Mirror;
   readonly user: Pick<User, "name" | "role">;
   readonly now: HlcTimestamp;
@@ -37,11 +33,9 @@ interface Reading {
  */
 export function checkExpiredValues(
   records: readonly KeyedRecord[],
-  { config, mirror, now, user }: Reading,
+  { mirror, now, user }: Reading,
 ): void {
   if (user.role === "operator" || user.name === mirror.peerUser) return;
-  // Until both sites are finalised, either may have a worker that takes neither step.
-  if (!isFinal(config, CURRENT_IDS_SINCE) || hasOutdatedPeer(mirror)) return;
   const hasExpired = records.some(({ record }) =>
     record.versions.some((version) => version.content !== undefined && isExpired(version, now)),
   );

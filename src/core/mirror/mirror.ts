@@ -109,13 +109,11 @@ export interface Mirror {
   /** The `id` of the peer's half. This site exchanges records with no other. */
   readonly peerId?: string | undefined;
   /**
-   * The `peerId` of a peer that has reported `knowsCanonicalIds`. Without it, a node of 0.11.0 derives other write ids
-   * from an `Idempotency-Key` than this release does.
+   * The `peerId` of a peer that has reported `knowsCurrentIds`. Without it, a node of 0.12.0 derives other write ids
+   * from an `Idempotency-Key` than this release does (`membership/peer-rejection.ts`).
    */
-  readonly finalPeerId?: string | undefined;
-  /** The `peerId` of a peer that has reported `knowsCurrentIds`. */
   readonly upgradedPeerId?: string | undefined;
-  /** When the kind of ids that the peer needs last changed, by this site's wall clock (`attempts/id-policy.ts`). */
+  /** When a node of 0.12.0 changed those ids for this mirror, by its wall clock. */
   readonly idsSwitchedAtMs?: number | undefined;
   /** The user that this site's token stands for at the peer. The peer learns it by its polls. */
   readonly userAtPeer?: string | undefined;
@@ -208,12 +206,6 @@ export function promotedWith(
   if (local?.phase !== "promoting") return new Map();
   if (local.promotion === undefined) return new Map([[bucket, local]]);
   return new Map([...mirrors].filter(([, { promotion }]) => promotion?.id === local.promotion?.id));
-}
-
-/** Whether the other site may run release 0.11.0, or still be rolled back to it. */
-export function hasOutdatedPeer(mirror: Mirror | undefined): boolean {
-  if (mirror?.peerId === undefined || mirror.phase === "removed") return false;
-  return mirror.upgradedPeerId !== mirror.peerId;
 }
 
 export function isWritable(mirror: Mirror | undefined): boolean {
@@ -361,6 +353,6 @@ export function mirrorRefused(detail: string): KvError {
 /** @param site the subject of the message */
 export function outdatedSite(site: string): KvError {
   return mirrorRefused(
-    `${site} is not finalised at release 0.10.0 or later; upgrade it, and run 'kv upgrade finalise' there`,
+    `${site} is not finalised at release 0.12.0 or later; upgrade it, and run 'kv upgrade finalise' there`,
   );
 }

@@ -51,9 +51,9 @@ export interface SiteState {
   readonly requester?: string | undefined;
   /** The site's last poll reached the mirror that it is paired with. */
   readonly reachesPeer?: boolean | undefined;
-  /** Always sent. A site that omits it derives other write ids from an `Idempotency-Key`, and is refused. */
+  /** Always sent, because a site of 0.12.0 refuses one that omits it. */
   readonly knowsCanonicalIds?: boolean | undefined;
-  /** The site is finalised at `CURRENT_IDS_SINCE`, and so recognises the write ids that hash no request. */
+  /** The site is finalised at 0.12.0 or later. Any other derives other ids from an `Idempotency-Key`, and is refused. */
   readonly knowsCurrentIds?: boolean | undefined;
 }
 

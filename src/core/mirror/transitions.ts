@@ -90,11 +90,9 @@ export function arePaired(local: Mirror, peer: Mirror): boolean {
 /** Records that the paired peer is finalised. That is never undone, even if a node responds from an older configuration. */
 export function withFinalPeer(local: Mirror, peer: SiteState): Mirror {
   const { id } = peer.mirror;
-  if (local.peerId !== id) return local;
-  const finalPeerId = peer.knowsCanonicalIds === true ? id : local.finalPeerId;
-  const upgradedPeerId = peer.knowsCurrentIds === true ? id : local.upgradedPeerId;
-  const isNews = finalPeerId !== local.finalPeerId || upgradedPeerId !== local.upgradedPeerId;
-  return isNews ? { ...local, finalPeerId, upgradedPeerId } : local;
+  const isNews =
+    peer.knowsCurrentIds === true && local.peerId === id && local.upgradedPeerId !== id;
+  return isNews ? { ...local, upgradedPeerId: id } : local;
 }
 
 export function canReplicate(sender: Mirror, receiver: Mirror): boolean {

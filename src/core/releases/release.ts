@@ -6,7 +6,7 @@ export const FORMAT_RELEASE = withoutPatch(VERSION);
  * Every feature up to this release is unconditional. So peers on earlier releases are rejected, and a cluster serves
  * clients only once it is finalised at this one. The data directories of earlier releases remain readable.
  */
-export const BASELINE = "0.11.0";
+export const BASELINE = "0.12.0";
 /** The release assumed for a peer that sends no node info. */
 export const RELEASE_WITHOUT_NODE_INFO = "0.1.0";
 

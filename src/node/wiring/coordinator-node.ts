@@ -12,7 +12,7 @@ import {
   refusalOfReplacedPeer,
 } from "../../core/membership/peer-rejection.ts";
 import { VERSION } from "../../core/releases/build.ts";
-import { ADVERTISED_FEATURES, type NodeInfo } from "../../core/releases/node-info.ts";
+import type { NodeInfo } from "../../core/releases/node-info.ts";
 import type { UpgradeView } from "../../ports/node-view.ts";
 import type { Rng } from "../../ports/rng.ts";
 import { BaseNode, type BaseNodeParts } from "./base-node.ts";
@@ -273,9 +273,10 @@ function refusalOf(
 ): string | undefined {
   const clusterConfig = current.get();
   if (clusterConfig.layout.isDead(member.peer)) return refusalOfRemovedPeer(clusterConfig, member);
+  const { finalisation, mirrors } = clusterConfig;
   return (
     refusalOfReplacedPeer(clusterConfig, member) ??
-    refusalOfPeer({ id, finalisation: clusterConfig.finalisation, wallMs: clock.wallMs() }, member)
+    refusalOfPeer({ id, finalisation, mirrors, wallMs: clock.wallMs() }, member)
   );
 }
 
@@ -283,7 +284,6 @@ function refusalOf(
 function nodeInfoOf({ finalisation, layout }: ClusterConfig, to: NodeId): NodeInfo {
   return {
     release: VERSION,
-    features: ADVERTISED_FEATURES,
     // When an earlier release last used the data directory. 0 is never: this node has none.
     since: 0,
     // The cluster's id, which it gets when it first finalises a release.

@@ -96,7 +96,6 @@ describe("the peer handshake", () => {
     await using _listener = await openPeer(member2, [member2], { secret: "right", onLaterEpoch });
     const claim = {
       release: VERSION,
-      features: [],
       since: 0,
       identity: undefined,
       established: true,
@@ -133,7 +132,6 @@ describe("the peer handshake", () => {
       });
       const info = {
         release: "0.8.0",
-        features: [],
         since: 0,
         identity: undefined,
         established: true,
@@ -170,7 +168,6 @@ describe("the peer handshake", () => {
     });
     const handshakeData = {
       release: VERSION,
-      features: [],
       since: 0,
       identity: "a".repeat(16),
       ...fields,

@@ -1,4 +1,4 @@
-// In the handshake each node announces its release, features and cluster identity. Once an upgrade is finalised, nodes
+// In the handshake each node announces its release and cluster identity. Once an upgrade is finalised, nodes
 // of earlier releases are rejected.
 // The option `nodeInfo` is what a node announces. `finalisation` returns its finalised release, if any; without that option
 // a node checks neither release nor identity.
@@ -22,12 +22,11 @@ import {
 
 const nodeInfoFor = (release: string, identity?: string): NodeInfo => ({
   release,
-  features: ["live-lists"],
   since: 5,
   identity,
 });
 
-test("peers learn each other's release and features in the handshake, and pass them to request handlers", async () => {
+test("peers learn each other's release in the handshake, and pass it to request handlers", async () => {
   const { members, member1, member2 } = await twoMembers();
   const senders: unknown[] = [];
   const handler: RequestHandler = (payload, respond, sender) => {
@@ -104,7 +103,7 @@ test("a 0.1.0 peer, which announces no release, is rejected, and both sides repo
   const { members, member1, member2 } = await twoMembers();
   await using old = await openPeer(member1, members);
   await using current = await openPeer(member2, members, { finalisation: () => undefined });
-  const earlier = "'n1' runs release 0.1.0, and 'n2' needs peers on 0.11.0 or later";
+  const earlier = "'n1' runs release 0.1.0, and 'n2' needs peers on 0.12.0 or later";
   await until("n1 is refused", () => unreachableReason(old.transport, N2).includes(earlier));
   await until("n2 refuses it", () => unreachableReason(current.transport, N1).startsWith(earlier));
   expect(old.telemetry.count("peerConnections", N2, "connected")).toBe(0);
@@ -114,14 +113,14 @@ test("a 0.1.0 peer, which announces no release, is rejected, and both sides repo
 test("finalising an upgrade closes open connections to earlier releases", async () => {
   const { members, member1, member2 } = await twoMembers();
   let finalisation: Finalisation | undefined;
-  await using old = await openPeer(member1, members, { nodeInfo: () => nodeInfoFor("0.11.0") });
+  await using old = await openPeer(member1, members, { nodeInfo: () => nodeInfoFor("0.12.0") });
   await using current = await openPeer(member2, members, {
-    nodeInfo: () => nodeInfoFor("0.12.0"),
+    nodeInfo: () => nodeInfoFor("0.13.0"),
     finalisation: () => finalisation,
   });
   await untilConnected(old.transport, N2);
   await untilConnected(current.transport, N1);
-  finalisation = { release: "0.12.0", identity: OWN_CLUSTER_IDENTITY };
+  finalisation = { release: "0.13.0", identity: OWN_CLUSTER_IDENTITY };
   // Setting the member list, as a configuration change does, makes n2 check its peers again.
   current.transport.reach(members);
   await until("n2 refuses n1", () => /is final/.test(unreachableReason(current.transport, N1)));

@@ -60,7 +60,7 @@ type Options = Partial<Omit<PeerTransportOptions, "identity">> & {
   /** The peer's epoch number. */
   readonly epoch?: number;
   readonly onLaterEpoch?: () => void;
-  /** The release and features that the peer announces. Release 0.1.0 announces none. */
+  /** The release that the peer announces. Release 0.1.0 announces none. */
   readonly nodeInfo?: () => NodeInfo;
   /** The finalised release. Without this option, the peer checks neither release nor cluster identity. */
   readonly finalisation?: () => Finalisation | undefined;

@@ -1,4 +1,4 @@
-// A program that follows the manual of 0.11.0 keeps working (CONTRIBUTING.md). These tests take that manual's programs
+// A program that follows the manual of 0.12.0 keeps working (CONTRIBUTING.md). These tests take that manual's programs
 // from the git history, and run them unchanged with the current client, `kv` and nodes.
 import { execFile } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
@@ -15,11 +15,11 @@ import { runShopTests, runTestingGuide } from "../testing/manual-programs.ts";
 import { compile, expectedOutput, programFolder, runSnippets, snippetsOf } from "./snippets.ts";
 
 /** The promise names this release, so the commit does not move with the previous release. */
-const RELEASE_0_11_0 = "fe7e377f4";
+const RELEASE_0_12_0 = "b3eec8821";
 
 const runProgram = promisify(execFile);
 
-describe.skipIf(!needsCommit(RELEASE_0_11_0))("the programs of the manual of 0.11.0", () => {
+describe.skipIf(!needsCommit(RELEASE_0_12_0))("the programs of the manual of 0.12.0", () => {
   let root: string;
 
   beforeAll(async () => {
@@ -27,7 +27,7 @@ describe.skipIf(!needsCommit(RELEASE_0_11_0))("the programs of the manual of 0.1
     root = folder.path;
     const archive = join(root, "manual.tar");
     const paths = ["README.md", "docs", "examples"];
-    run("git", "-C", PROJECT, "archive", "--output", archive, RELEASE_0_11_0, ...paths);
+    run("git", "-C", PROJECT, "archive", "--output", archive, RELEASE_0_12_0, ...paths);
     run("tar", "-xf", archive, "-C", root);
     return () => folder[Symbol.asyncDispose]();
   });

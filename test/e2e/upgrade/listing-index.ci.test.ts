@@ -4,7 +4,6 @@ import { kvMain } from "../../support/build-of.ts";
 import { needsPreviousReleases, previousRelease } from "../../support/previous-release/release.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
-import { kv } from "../../support/processes/shell.ts";
 import { untilFinalised } from "../backup/until-final.ts";
 
 const MODES = ["lww", "siblings", "strong"] as const;
@@ -51,15 +50,9 @@ test.skipIf(!needsPreviousReleases())(
       main = release;
       await cluster.recoverNodes();
       await expectListings();
-      if (release === current) await untilIndexed();
+      await untilIndexed();
       await change(step + 1);
       await expectListings();
     }
-    // From here on, a listing of names reads only the index, so a surplus row would show.
-    await waitFor("the upgrade to be finalised", async () => {
-      const { exitCode } = await kv(["upgrade", "finalise", "--yes", "-e", node.url]);
-      return exitCode === 0 || undefined;
-    });
-    await expectListings();
   },
 );

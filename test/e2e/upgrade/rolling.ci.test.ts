@@ -64,7 +64,6 @@ test.skipIf(!needsPreviousReleases())(
     });
     await write();
     await expectAllWrites();
-    await expectOneEffect();
     await expectOneEffect({ isEscaped: true });
   },
 );

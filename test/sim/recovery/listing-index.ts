@@ -3,8 +3,8 @@ import type { World } from "../world/world.ts";
 
 /** After all faults of a run, each member's listing index matches its records, unless it is still being built. */
 export function checkListingIndex({ bitRot, liveness, now }: World): void {
-  for (const { disk, id, isPreviousRelease } of now.members) {
-    if (isPreviousRelease || !isIndexComplete(disk)) continue;
+  for (const { disk, id } of now.members) {
+    if (!isIndexComplete(disk)) continue;
     const corrupted = bitRot.filter(({ member }) => member === id).map(({ key }) => key);
     for (const row of wrongRows(disk, corrupted))
       liveness.violation(id, [], () => `Its listing index is wrong for ${JSON.stringify(row)}.`);

@@ -7,8 +7,8 @@ import { needsCommit } from "../needs.ts";
 import { PROJECT } from "../project.ts";
 
 /** The commit of the previous release, whose nodes run in one cluster with those of the current one. */
-export const PREVIOUS_COMMIT = "fe7e377f";
-export const PREVIOUS_VERSION = "0.11.0";
+export const PREVIOUS_COMMIT = "b3eec882";
+export const PREVIOUS_VERSION = "0.12.0";
 /** The last release that derives only verbatim write ids. */
 export const RELEASE_0_9_0 = "3ee631f1";
 /** The commit of release 0.8.0, for tests of the features that are gated on 0.9.0. */

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { DebugState } from "../../../ports/debug.ts";
-import { jobReportOf, NO_JOB_REPORT, printJobs, type JobReport } from "../../debug/jobs.ts";
+import { jobReportOf, printJobs, type JobReport } from "../../debug/jobs.ts";
 import { queryJson } from "../../debug/query.ts";
 import { EXIT } from "../../exit-code.ts";
 import { wholeNumber } from "../../key-options.ts";
@@ -16,8 +16,7 @@ interface JobsFlags extends GlobalFlags {
 }
 
 interface Unreported {
-  /** null: the endpoint did not respond. */
-  readonly node: string | null;
+  readonly node: null;
   readonly endpoint: string;
   readonly problem: string;
 }
@@ -40,7 +39,7 @@ export function addDebugJobs(group: KvCommand, shell: Shell): void {
       const shared = { client, signal: shell.signal, timeoutMs: flags.timeout };
       const responses = await Promise.all(
         endpointsOf(flags).map((endpoint) =>
-          queryJson<DebugState>({ ...shared, endpoint }, "/v1/debug/state", "events").then(
+          queryJson<DebugState>({ ...shared, endpoint }, "/v1/debug/state", "jobs").then(
             (state) => ({ endpoint, state, error: undefined }),
             (error: unknown) => ({ endpoint, state: undefined, error }),
           ),
@@ -51,19 +50,17 @@ export function addDebugJobs(group: KvCommand, shell: Shell): void {
       const nodes: JobReport[] = [];
       const unreported: Unreported[] = [];
       for (const { endpoint, state, error } of responses) {
-        const report = state && jobReportOf(state);
-        if (report !== undefined) nodes.push(flags.failed === true ? onlyFailed(report) : report);
-        else if (state === undefined)
+        if (state === undefined)
           unreported.push({ node: null, endpoint, problem: causeOf(error, endpoint) });
-        else unreported.push({ node: state.node, endpoint, problem: NO_JOB_REPORT });
+        else
+          nodes.push(flags.failed === true ? onlyFailed(jobReportOf(state)) : jobReportOf(state));
       }
       const rows = nodes.flatMap(({ node, jobs }) => jobs.map((job) => ({ node, ...job })));
       await output.list({ nodes, unreported }, rows, () => printJobs(output, nodes));
       if (rows.length === 0 && nodes.length > 0)
         await output.note(`no job has failed on ${nodes.map(({ node }) => node).join(", ")}`);
-      for (const { node, endpoint, problem } of unreported)
-        await output.warn(`${node ?? endpoint}: ${problem}`);
-      return unreported.some(({ node }) => node === null) ? EXIT.checkFailed : EXIT.ok;
+      for (const { endpoint, problem } of unreported) await output.warn(`${endpoint}: ${problem}`);
+      return unreported.length > 0 ? EXIT.checkFailed : EXIT.ok;
     });
 }
 

@@ -16,7 +16,7 @@ import {
   recentOf,
   type KnownWrite,
 } from "../../../core/version/recent-writes.ts";
-import { isIdLookup, isMet, namesVersion } from "../../../core/version/strong/condition.ts";
+import { isMet, namesVersion } from "../../../core/version/strong/condition.ts";
 import { encodeStrong, type StrongRecord } from "../../../core/version/strong/strong-record.ts";
 import type { WriteEffects } from "../../../core/version/update.ts";
 import type { Version } from "../../../core/version/version.ts";
@@ -141,8 +141,7 @@ export class WriteBatch implements OperationBatch {
         repetitionOutcome(member, prepared, registerValue, live) ?? lockedOutcome(prepared);
       if (member.outcome !== undefined) continue;
       if (!wouldWrite(plan, live)) {
-        const doubt = isIdLookup(plan.condition) ? otherAttemptFailure(plan, prepared) : undefined;
-        member.outcome = doubt ?? { kind: "unmet", found: registerValue };
+        member.outcome = { kind: "unmet", found: registerValue };
         continue;
       }
       member.outcome = otherAttemptFailure(plan, prepared) ?? quotaFailure(plan, live);

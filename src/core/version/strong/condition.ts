@@ -37,15 +37,6 @@ export function isRepair({ ifMatch = [] }: Condition = {}): boolean {
  */
 export const ANY_LEASE = '"lease"';
 
-const LOOKUP_ETAG = '"lookup"';
-
-/** Never holds, so a write with it only looks its id up. It is reported as unmet only if the id is ruled out. */
-export const ID_LOOKUP: Condition = { ifMatch: ["*"], ifNoneMatch: ["*", LOOKUP_ETAG] };
-
-export function isIdLookup(condition: Condition | undefined): boolean {
-  return condition?.ifNoneMatch?.[1] === LOOKUP_ETAG && condition.ifNoneMatch[0] === "*";
-}
-
 /** Whether the condition does more than spare leases. Only then can it take a lock, and needs a `strong` bucket. */
 export function isConditional(condition: Condition | undefined): condition is Condition {
   if (condition === undefined) return false;

@@ -61,9 +61,7 @@ export class ConfigChanges {
     // Outside the timeout below, whose outcome is unknown: this wait fails with nothing changed.
     const baselineWait = configManager.atBaseline(deadline);
     if (baselineWait !== undefined) await baselineWait;
-    const dated =
-      change.kind === "finalise" ? { atMs: Math.floor(clock.wallMs()), ...change } : change;
-    return this.#withTimeout(this.enqueue(dated, deadline), deadline - clock.now());
+    return this.#withTimeout(this.enqueue(change, deadline), deadline - clock.now());
   }
 
   /** Applies the caller's timeout. A hanging disk blocks the change itself, but must not block the caller. */

@@ -1,5 +1,5 @@
 import { VERSION } from "../../../core/releases/build.ts";
-import { ADVERTISED_FEATURES, type NodeInfo } from "../../../core/releases/node-info.ts";
+import type { NodeInfo } from "../../../core/releases/node-info.ts";
 import { isAtBaseline } from "../../../core/layout/finalisation.ts";
 import type { MemberReleaseInfo } from "../../../core/layout/member-releases.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
@@ -50,7 +50,6 @@ export class Handshakes {
     const { directory } = store;
     return {
       release: VERSION,
-      features: ADVERTISED_FEATURES,
       // When an earlier release last used this data directory.
       since: directory.releaseSinceMs,
       // The cluster's identity. It has none until it is finalised.
@@ -72,6 +71,7 @@ export class Handshakes {
     const host = {
       id: self,
       finalisation: configManager.current.finalisation,
+      mirrors: configManager.current.mirrors,
       directoryId: store.directory.state.directoryId,
       remembered: this.#remembered(peer),
       // Set if the peer's data directory is known to belong to another cluster.

@@ -1,13 +1,11 @@
 import type { NodeId } from "../../../core/ids.ts";
-import { isFinal } from "../../../core/layout/finalisation.ts";
+import { isAtBaseline } from "../../../core/layout/finalisation.ts";
 import type { HistoryCursor, HistoryPart, HistoryRequest } from "../../../core/messages/history.ts";
 import type { ReplicaResponse } from "../../../core/response.ts";
 import { SerialQueue } from "../../background/serial-queue.ts";
 import type { Store } from "../../replica/store/store.ts";
 import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
 
-/** Earlier releases know neither the request nor copied entries. */
-const COPIED_SINCE = "0.12.0";
 const REQUEST_MS_MAX = 10_000;
 /** Twice what a whole history takes. It ends the copy from a source that evicts ids faster than they are fetched. */
 const REQUESTS_MAX = 64;
@@ -54,7 +52,8 @@ export class HistoryCopier {
 
   async #catchUp(peer: NodeId, source: Source, partition: number): Promise<string | undefined> {
     const { clock, clusterConfig, history } = this.#modules;
-    const mayCopy = isFinal(clusterConfig(), COPIED_SINCE);
+    // Below the baseline, the data directory may go back to a release that cannot read copied entries.
+    const mayCopy = isAtBaseline(clusterConfig());
     for (let sent = 0; mayCopy && history.hasRoomForCopies && sent < REQUESTS_MAX; sent++) {
       const request = { kind: "history", history: { partition, cursor: source.cursor } } as const;
       const deadline = clock.now() + REQUEST_MS_MAX;

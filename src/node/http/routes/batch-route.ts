@@ -1,7 +1,5 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { outdatedCopyRefusal } from "../../../core/mirror/mirror.ts";
-import { DERIVED_ID_PREFIX } from "../../../core/attempts/derived-id.ts";
-import { parseWriteId } from "../../../core/ids.ts";
 import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX } from "../../../core/limits/batch-limits.ts";
 import { KvError } from "../../../core/errors.ts";
 import { inDoubt } from "../../../core/in-doubt.ts";
@@ -11,7 +9,7 @@ import type { BatchItem, BatchResult } from "../../../ports/operations.ts";
 import { BatchItemParser, itemsOf } from "../request/batch-items.ts";
 import { readBody, timeoutLeft } from "../request-body.ts";
 import { checkDigests } from "../request/digests.ts";
-import { IdempotencyKey } from "../request/idempotency-key.ts";
+import { derivedIdOf, withBatchIds } from "../request/idempotency-key.ts";
 import type { Exchange } from "../exchange.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/parameters.ts";
@@ -53,12 +51,8 @@ export async function handleBatch(exchange: Exchange, modules: RouteModules): Pr
   const rawItems = itemsOf(body, { what: "batch", field: "operations", max: BATCH_ITEMS_MAX });
   charge(exchange, rawItems, attempt);
   const { sentAfter } = exchange;
-  const idempotencyKey = IdempotencyKey.of(exchange, modules);
-  // A derived id depends on other operations, so they are parsed with its prefix in its place.
-  const sent =
-    idempotencyKey === undefined
-      ? { writeId, attempt }
-      : { writeId: parseWriteId(DERIVED_ID_PREFIX), attempt: attempt ?? 1 };
+  const derivedId = derivedIdOf(exchange);
+  const sent = derivedId ? { writeId: derivedId, attempt: attempt ?? 1 } : { writeId, attempt };
   const parser = new BatchItemParser(
     { writeId: sent.writeId, attempt: sent.attempt, sentAfter, arrival: exchange },
     { requestId, traceparent, span, user },
@@ -71,10 +65,9 @@ export async function handleBatch(exchange: Exchange, modules: RouteModules): Pr
     if (isLarge && parsed.length % ITEMS_PER_TURN === ITEMS_PER_TURN - 1) await nextTurn();
     parsed.push(parseItem(operation, parsed.length, parser));
   }
-  const denials = parsed.map((item) => denialOf(item, exchange));
-  if (idempotencyKey !== undefined)
-    parsed = await idempotencyKey.withBatchIds(parsed, { denials, timeoutMs });
-  parsed = parsed.map((item, at) => denials[at] ?? item);
+  // A denied write is ranked too: the user's permissions may change before a repeat.
+  if (derivedId !== undefined) parsed = withBatchIds(parsed, derivedId);
+  parsed = parsed.map((item) => denialOf(item, exchange) ?? item);
   for (const item of parsed) {
     if (item instanceof KvError) continue;
     items.push(item);

@@ -1,4 +1,3 @@
-import { DERIVED_ID_PREFIX } from "../../../core/attempts/derived-id.ts";
 import { outdatedCopyRefusal } from "../../../core/mirror/mirror.ts";
 import { KvError } from "../../../core/errors.ts";
 import { msOfTimestamp } from "../../../core/hlc.ts";
@@ -21,7 +20,7 @@ import {
   isConditionalRead,
 } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
-import { IdempotencyKey } from "../request/idempotency-key.ts";
+import { derivedIdOf } from "../request/idempotency-key.ts";
 import { isLabelled } from "../../../core/version/strong/lease-label.ts";
 import type { Allowance } from "../access/user-rates.ts";
 import type { Exchange } from "../exchange.ts";
@@ -357,11 +356,11 @@ async function incrementKey(
   const { headers } = exchange.request;
   const parameters = parseQuery(target.query, "increment");
   const requested = writeRequestOf(exchange, target, parameters);
-  const idempotencyKey = IdempotencyKey.of(exchange, modules);
+  const derivedId = derivedIdOf(exchange);
   // With a write id but no number, an increment needs a retry's write history. An Idempotency-Key must work without.
-  const isNumbered = headers["kv-attempt"] !== undefined || idempotencyKey !== undefined;
+  const isNumbered = headers["kv-attempt"] !== undefined || derivedId !== undefined;
   const update = incrementOf(parameters, {
-    writeId: idempotencyKey === undefined ? requested.writeId : DERIVED_ID_PREFIX,
+    writeId: derivedId ?? requested.writeId,
     attempt: isNumbered ? requested.attempt : undefined,
     // An ETag that the client saw before its first attempt. No attempt can have been counted earlier than that.
     after: headers["kv-after"]?.toString(),
@@ -419,11 +418,8 @@ function startWrite(
   requested: WriteRequest,
   modules: RouteModules,
 ): Promise<WriteResult> {
-  const { operations } = modules;
-  const derivedId = IdempotencyKey.of(exchange, modules)?.idOfWrite(requested);
-  const writing =
-    derivedId?.then((writeId) => operations.write({ ...requested, writeId })) ??
-    operations.write(requested);
+  const writeId = derivedIdOf(exchange);
+  const writing = modules.operations.write(writeId ? { ...requested, writeId } : requested);
   return preventProxyRetry(requested, writing);
 }
 

@@ -13,7 +13,7 @@ import { itemsOf } from "../request/batch-items.ts";
 import { readBody, timeoutLeft } from "../request-body.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
-import { IdempotencyKey } from "../request/idempotency-key.ts";
+import { derivedIdOf } from "../request/idempotency-key.ts";
 import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/parameters.ts";
 import type { RequestHead } from "../request/request-head.ts";
 import { splitTarget } from "../request/target.ts";
@@ -37,16 +37,11 @@ export async function handleTransaction(exchange: Exchange, modules: RouteModule
   for (const { bucket, key, write } of operations)
     modules.diagnostics.hotKeys.count(bucket, key, write === undefined ? "reads" : "writes");
   const traced = { requestId, traceparent, span, user };
-  const idempotencyKey = IdempotencyKey.of(exchange, modules);
-  const attempt =
-    idempotencyKey === undefined ? attemptFor(operations, request) : attemptOf(request);
-  const start = async (leftMs: number | undefined): Promise<TransactionResult> => {
-    const sent = { attempt, sentAfter, arrival: exchange, timeoutMs: leftMs, ...traced };
-    const writeId = idempotencyKey
-      ? await idempotencyKey.idOfTransaction(operations, sent)
-      : sentId;
-    return await modules.operations.transact({ operations, writeId, ...sent });
-  };
+  const derivedId = derivedIdOf(exchange);
+  const attempt = derivedId === undefined ? attemptFor(operations, request) : attemptOf(request);
+  const sent = { writeId: derivedId ?? sentId, attempt, sentAfter, arrival: exchange, ...traced };
+  const start = (leftMs: number | undefined): Promise<TransactionResult> =>
+    modules.operations.transact({ operations, timeoutMs: leftMs, ...sent });
   const result = await modules.shedder
     .run(exchange, {
       kind: "transaction",

@@ -19,7 +19,7 @@ export class Diagnostics {
   }
 
   /** Omits the command line and the environment, because they may contain secrets. */
-  get state(): Omit<DebugState, "node"> {
+  get state(): Pick<DebugState, "events" | "options" | "runtime"> {
     const runtime = {
       nodeVersion: process.version,
       platform: `${process.platform} ${release()} ${process.arch}`,

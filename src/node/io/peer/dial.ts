@@ -58,7 +58,7 @@ interface Abortable {
 export interface DialModules {
   /** Undefined: peers talk without TLS. */
   readonly certificates?: Certificates | undefined;
-  /** The node info: what this node says about itself in a handshake, such as its role and features. */
+  /** The node info: what this node says about itself in a handshake, such as its role and release. */
   readonly nodeInfo?: TransportEvents["nodeInfo"];
   /** Why this node rejects a peer with this node info; it returns undefined to accept the peer. */
   readonly refusalOfPeer?: TransportEvents["refusalOfPeer"];
@@ -71,7 +71,7 @@ export interface DialledPeer {
   readonly run: string;
   /** The first of this node's accepted secrets that the peer knows, as an index. 0 is the preferred secret. */
   readonly secret: number;
-  /** The peer's node info: its release, features and identity. */
+  /** The peer's node info: its release and identity. */
   readonly nodeInfo: NodeInfo | undefined;
   /** The addresses of other members that the peer gossiped. */
   readonly others: ReadonlyMap<NodeId, Address>;

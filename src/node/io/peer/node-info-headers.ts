@@ -7,7 +7,6 @@ import { isRelease } from "../../../core/releases/release.ts";
 // cluster secret does not cover these headers, because the previous release computes that proof without them.
 
 const RELEASE = "kv-peer-release";
-const FEATURES = "kv-peer-features";
 const SINCE = "kv-peer-since";
 const IDENTITY = "kv-peer-identity";
 const DIRECTORY = "kv-peer-directory";
@@ -20,18 +19,13 @@ const ROLE = "kv-peer-role";
 const REMEMBERED = "kv-peer-remembered";
 const ESTABLISHED = "kv-peer-established";
 
-/** Limit on the feature list, with headroom for later releases. */
-const FEATURES_LENGTH_MAX = 4 * 1024;
-
 type Headers = Readonly<Record<string, string | string[] | undefined>>;
 
 export function nodeInfoHeaders(sent: NodeInfo | undefined): Record<string, string> {
   if (sent === undefined) return {};
-  const { release, features, since, identity, directoryId, established, remembered, role, zone } =
-    sent;
+  const { release, since, identity, directoryId, established, remembered, role, zone } = sent;
   return {
     [RELEASE]: release,
-    [FEATURES]: features.join(),
     [SINCE]: String(since),
     ...(identity !== undefined && { [IDENTITY]: identity }),
     ...(directoryId !== undefined && { [DIRECTORY]: directoryId }),
@@ -54,7 +48,6 @@ export function nodeInfoIn(headers: Headers): NodeInfo | undefined {
   if (!isRelease(release) || since === undefined) return undefined;
   return {
     release,
-    features: featuresIn(headers[FEATURES]),
     since: Number(since),
     identity: matching(headers[IDENTITY], /^[0-9a-f]{16}$/),
     directoryId: matching(headers[DIRECTORY], /^[0-9a-f]{16}$/),
@@ -76,11 +69,6 @@ function addressIn(sent: unknown): Address | undefined {
   } catch {
     return undefined;
   }
-}
-
-function featuresIn(sent: unknown): readonly string[] {
-  if (typeof sent !== "string" || sent.length > FEATURES_LENGTH_MAX) return [];
-  return sent.split(",").filter((name) => /^[a-z0-9-]{1,64}$/.test(name));
 }
 
 function matching(sent: unknown, pattern: RegExp): string | undefined {

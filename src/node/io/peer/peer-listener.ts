@@ -79,7 +79,7 @@ interface PeerListenerModules extends BaseModules {
   /** Undefined: peers talk without TLS. */
   readonly certificates?: Certificates | undefined;
   readonly handler: RequestHandler;
-  /** The node info: what this node says about itself in a handshake, such as its role and features. */
+  /** The node info: what this node says about itself in a handshake, such as its role and release. */
   readonly nodeInfo?: TransportEvents["nodeInfo"];
   /** Why a peer with this node info must not connect; undefined if it may. */
   readonly refusalOfPeer?: TransportEvents["refusalOfPeer"];

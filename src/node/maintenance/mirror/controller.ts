@@ -1,5 +1,4 @@
 import { assert } from "../../../core/assert.ts";
-import { ID_CHECK_MS } from "../../../core/attempts/id-policy.ts";
 import { peerIdentityOf } from "../../../core/changes/handover.ts";
 import type { PeerPage } from "../../../coordinator/mirror/record-writer.ts";
 import { timestampOfMs, type HlcTimestamp } from "../../../core/hlc.ts";
@@ -113,12 +112,9 @@ export class Controller {
   /**
    * A removed mirror stays until the GC watermark has passed its `timestampFloor`. That field must keep the timestamps
    * of client writes high enough, for example so that a lock never gets a lower fencing token than the peer has issued.
-   * It also stays while writes need `idsSwitchedAtMs`.
    */
-  #canBeDeleted({ idsSwitchedAtMs = -Infinity, phase, timestampFloor }: Mirror): boolean {
-    const { clock, clusterWatermark } = this.#modules;
-    if (clock.wallMs() < idsSwitchedAtMs + ID_CHECK_MS) return false;
-    return phase === "removed" && clusterWatermark() >= timestampFloor;
+  #canBeDeleted({ phase, timestampFloor }: Mirror): boolean {
+    return phase === "removed" && this.#modules.clusterWatermark() >= timestampFloor;
   }
 
   /** Step 1 of `advance`. */

@@ -1,15 +1,13 @@
-import { CURRENT_IDS_SINCE } from "../../../core/attempts/derived-id.ts";
 import { majority } from "../../../core/buckets/bucket.ts";
 import { EMPTY_BYTES, utf8 } from "../../../core/encoding/bytes.ts";
 import { KvError } from "../../../core/errors.ts";
 import type { BucketName, NodeId } from "../../../core/ids.ts";
 import { withGenerationStamp, type MirrorChange } from "../../../core/layout/bucket-change.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
-import { isFinal, temporaryActorPrefix } from "../../../core/layout/finalisation.ts";
+import { temporaryActorPrefix } from "../../../core/layout/finalisation.ts";
 import type { ReportBytes } from "../../../core/messages/report.ts";
 import { newestCheckpoint, type Checkpoint } from "../../../core/mirror/checkpoint.ts";
 import {
-  hasOutdatedPeer,
   isWritable,
   mirrorOf,
   type Mirror,
@@ -85,10 +83,7 @@ export class LocalSite {
   async changeAll(updates: readonly MirrorUpdate[]): Promise<void> {
     const { clock, clusterConfig } = this.#modules;
     const changes = updates.map(({ expected, next, ...rest }) => {
-      const dated = withSwitchTime(
-        { expected, next: withPromotionTime({ expected, next }, clock) },
-        this.#modules,
-      );
+      const dated = withPromotionTime({ expected, next }, clock);
       const change = { kind: "mirror", ...rest, expected, next: dated } as const;
       // `withGenerationStamp` adds the bucket's generation, so a delayed change cannot apply to a later bucket of the
       // same name.
@@ -238,18 +233,6 @@ function withPromotionTime(
   const isPromotion = expected?.role === "target" && !isWritable(expected) && isWritable(next);
   const promotedAtMs = isPromotion ? clock.wallMs() : expected?.promotedAtMs;
   return next === undefined || promotedAtMs === undefined ? next : { ...next, promotedAtMs };
-}
-
-/** Likewise for `idsSwitchedAtMs`. Until this site is finalised, its ids do not depend on the peer. */
-function withSwitchTime(
-  { expected, next }: Pick<MirrorUpdate, "expected" | "next">,
-  { clock, clusterConfig }: LocalSiteModules,
-): Mirror | undefined {
-  const isSwitch =
-    hasOutdatedPeer(expected) !== hasOutdatedPeer(next) &&
-    isFinal(clusterConfig(), CURRENT_IDS_SINCE);
-  const idsSwitchedAtMs = isSwitch ? clock.wallMs() : expected?.idsSwitchedAtMs;
-  return next === undefined || idsSwitchedAtMs === undefined ? next : { ...next, idsSwitchedAtMs };
 }
 
 /** What these refusals mean for a mirror request, where the general `reasonText` would mislead. */

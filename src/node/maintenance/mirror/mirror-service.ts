@@ -4,8 +4,7 @@ import { checkExpiredValues } from "../../../core/mirror/expired-values.ts";
 import { confirmConfig } from "../../../coordinator/admission/config-guard.ts";
 import { propertiesOf } from "../../../coordinator/target.ts";
 import { EMPTY_BYTES, fromBase64url } from "../../../core/encoding/bytes.ts";
-import { CURRENT_IDS_SINCE } from "../../../core/attempts/derived-id.ts";
-import { isFinal } from "../../../core/layout/finalisation.ts";
+import { isAtBaseline } from "../../../core/layout/finalisation.ts";
 import { hasCode, KvError } from "../../../core/errors.ts";
 import { timestampOfMs, type HlcTimestamp } from "../../../core/hlc.ts";
 import { parseKey, type BucketName, type Key } from "../../../core/ids.ts";
@@ -210,7 +209,7 @@ export class MirrorService implements Mirrors {
       page = NO_RECORDS;
     }
     const now = timestampOfMs(clock.wallMs());
-    checkExpiredValues(page.records, { config: clusterConfig(), mirror, now, user });
+    checkExpiredValues(page.records, { mirror, now, user });
     const properties = propertiesOf(clusterConfig(), bucket);
     const problem = report?.problem ?? report?.warning;
     return encodeSiteResponse({
@@ -224,7 +223,7 @@ export class MirrorService implements Mirrors {
       reachesPeer: report?.peer && report.peer.id === mirror.peerId,
       requester: user === ANYBODY ? undefined : user.name,
       knowsCanonicalIds: true,
-      knowsCurrentIds: isFinal(clusterConfig(), CURRENT_IDS_SINCE),
+      knowsCurrentIds: isAtBaseline(clusterConfig()),
       ...page,
     });
   }

@@ -83,7 +83,7 @@ export class PeerSite {
       const response = decodeSiteResponse(bytes);
       // An outdated site must still be able to show that it was promoted, or both sites would accept writes.
       if (
-        response.knowsCanonicalIds !== true &&
+        response.knowsCurrentIds !== true &&
         !(request.kind === "state" && this.#isReplacedBy(bucket, response))
       )
         throw outdatedSite(`the site at ${urls.join(", ")}`);

@@ -1,5 +1,4 @@
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
-import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { decodeRequest, type PeerRequest } from "../../../../src/core/messages/request.ts";
 import type { Message } from "../../../../src/simulation/adapters/in-process-network.ts";
 import {
@@ -18,21 +17,7 @@ const BUSY_WRITES = 40;
 
 /** A cluster with a key whose first replica is n1. */
 export async function open(mode: (typeof MODES)[number], options: VirtualClusterOptions = {}) {
-  return withKey(await VirtualCluster.open({ bucket: { mode }, ...options }), mode);
-}
-
-/** As {@link open}, but the cluster began at the baseline, and its upgrade was finalised long ago. */
-export async function openUpgraded(mode: (typeof MODES)[number]) {
-  const cluster = VirtualCluster.stopped({ bucket: { mode }, options: { finaliseAfterMs: 0 } });
-  for (const node of cluster.nodes) node.handshakeOverrides = { since: 1 };
-  await cluster.time.settled(Promise.all(cluster.nodes.map((node) => node.start())));
-  await cluster.untilFinalised();
-  await cluster.run(cluster.node(1).change({ ...finaliseChange(new Uint8Array(8)), atMs: 0 }));
-  await cluster.time.advance(1_000);
-  return withKey(cluster, mode);
-}
-
-function withKey(cluster: VirtualCluster, mode: (typeof MODES)[number]) {
+  const cluster = await VirtualCluster.open({ bucket: { mode }, ...options });
   const key = cluster.keyReplicatedOn(...cluster.nodes);
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
   return {

@@ -16,8 +16,11 @@ const ORDERS = parseBucketName("orders");
 const [N1, N2, N3] = [parseNodeId("n1"), parseNodeId("n2"), parseNodeId("n3")];
 const GROW = { join: [memberOf(N2), memberOf(N3)] };
 
-function single(release = "0.12.0"): ClusterConfig {
-  return { ...clusterConfigOf([N1]), finalisation: { release, identity: "0123456789abcdef" } };
+function single(): ClusterConfig {
+  return {
+    ...clusterConfigOf([N1]),
+    finalisation: { release: "0.12.0", identity: "0123456789abcdef" },
+  };
 }
 
 function create(config: ClusterConfig, properties: Partial<BucketProperties> = {}): ClusterConfig {
@@ -66,9 +69,12 @@ test("a bucket that had to shrink with the cluster grows again", () => {
   expect(rebalanced(shrunk, GROW).buckets.get(ORDERS)?.n).toBe(3);
 });
 
-test("the plan must choose for a bucket that 0.11.0 can still read", () => {
-  const config = create(single("0.11.0"));
-  expect(clusterConfigText(config)).not.toContain("isNDefault");
+test("the plan must choose for a bucket of a release that did not record where its N came from", () => {
+  const created = create(single());
+  const buckets = created.buckets
+    .entries()
+    .map(([name, { isNDefault: _, ...bucket }]) => [name, bucket] as const);
+  const config = { ...created, buckets: new Map(buckets) };
   expect(() => rebalanced(config, GROW)).toThrow("--n orders=3");
   for (const n of [1, 3])
     expect(rebalanced(config, { ...GROW, ...ordersAt(n) }).buckets.get(ORDERS)?.n).toBe(n);
@@ -77,6 +83,6 @@ test("the plan must choose for a bucket that 0.11.0 can still read", () => {
 test("a creation can be repeated, also if an earlier release gave the bucket other defaults", () => {
   const config = create(single(), { mode: "siblings" });
   expect(config.buckets.get(ORDERS)?.blindWrites).toBe("sibling");
-  const earlier = create(single("0.11.0"), { mode: "siblings", blindWrites: "overwrite" });
+  const earlier = create(single(), { mode: "siblings", blindWrites: "overwrite" });
   for (const one of [config, earlier]) expect(create(one, { mode: "siblings" })).toBe(one);
 });

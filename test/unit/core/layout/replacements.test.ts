@@ -42,7 +42,6 @@ function after(successors: Readonly<Record<string, string>>): ClusterConfig {
 function refusal(config: ClusterConfig, disk: string, ownAddress: string): string | undefined {
   const nodeInfo = {
     release: "0.10.0",
-    features: [],
     since: 0,
     identity: undefined,
     directoryId: idOf(disk),

@@ -4,7 +4,8 @@
 import { describe, expect, test } from "vitest";
 import type { NodeInfo } from "../../../../src/core/releases/node-info.ts";
 import { BASELINE, FORMAT_RELEASE } from "../../../../src/core/releases/release.ts";
-import { parseNodeId } from "../../../../src/core/ids.ts";
+import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
+import type { Mirror } from "../../../../src/core/mirror/mirror.ts";
 import { partsOfRefusal, refusalOfPeer } from "../../../../src/core/membership/peer-rejection.ts";
 
 const SELF = parseNodeId("n1");
@@ -14,29 +15,32 @@ const FOREIGN_IDENTITY = "bbbbbbbbbbbbbbbb";
 
 const NOW_MS = Date.UTC(2027, 0, 8, 12);
 const MINUTE_MS = 60_000;
+const PAIRED = { phase: "active", peerId: "west", upgradedPeerId: "west" } as const;
 
 interface Circumstances {
   /** The release at which n1's configuration is finalised, and when. */
   readonly final?: string;
-  readonly upgradedAtMs?: number;
+  readonly idsSwitchedAtMs?: number;
   /** When an earlier release last used n1's directory; without it, n1 has no configuration of its own. */
   readonly ownSince?: number;
   readonly peerSince?: number;
   readonly identity?: string;
+  readonly mirror?: Partial<Mirror>;
 }
 
 /** Why n1 rejects n2, which runs this release, if it does. */
 function rejectionReason(
   release: string | undefined,
-  { final, upgradedAtMs, ownSince, peerSince = 0, identity }: Circumstances,
+  { final, idsSwitchedAtMs, ownSince, peerSince = 0, identity, mirror }: Circumstances,
 ): string | undefined {
   const finalisation =
     final === undefined
       ? undefined
-      : { release: final, identity: OWN_IDENTITY, ...(upgradedAtMs && { upgradedAtMs }) };
+      : { release: final, identity: OWN_IDENTITY, ...(idsSwitchedAtMs && { idsSwitchedAtMs }) };
   const nodeInfo: NodeInfo | undefined =
-    release === undefined ? undefined : { release, features: [], since: peerSince, identity };
-  const local = { id: SELF, finalisation, since: ownSince, wallMs: NOW_MS };
+    release === undefined ? undefined : { release, since: peerSince, identity };
+  const mirrors = mirror && new Map([[parseBucketName("carts"), mirror as Mirror]]);
+  const local = { id: SELF, finalisation, mirrors, since: ownSince, wallMs: NOW_MS };
   return refusalOfPeer(local, { peer: PEER, nodeInfo });
 }
 
@@ -54,16 +58,35 @@ test.each<[string, string, Circumstances]>([
   [
     "an upgrade that is final for 20 minutes",
     BASELINE,
-    { final: BASELINE, upgradedAtMs: NOW_MS - 20 * MINUTE_MS },
+    { final: BASELINE, idsSwitchedAtMs: NOW_MS - 20 * MINUTE_MS },
   ],
-  ["a recent upgrade, on this release", FORMAT_RELEASE, { final: BASELINE, upgradedAtMs: NOW_MS }],
+  [
+    "a recent upgrade, on this release",
+    FORMAT_RELEASE,
+    { final: BASELINE, idsSwitchedAtMs: NOW_MS },
+  ],
+  ["a cluster whose other site is finalised", BASELINE, { final: BASELINE, mirror: PAIRED }],
+  [
+    "a cluster that waits for another site",
+    BASELINE,
+    { final: BASELINE, mirror: { phase: "waiting" } },
+  ],
+  ...(["diverged", "joining"] as const).map((phase): [string, string, Circumstances] => [
+    `a cluster that is ${phase} for a reseed from a mirror that was added again`,
+    BASELINE,
+    {
+      final: BASELINE,
+      ownSince: NOW_MS - MINUTE_MS,
+      mirror: { ...PAIRED, phase, peerId: "new", idsSwitchedAtMs: NOW_MS },
+    },
+  ]),
 ])("a peer of %s is accepted", (_name, release, cluster) => {
   expect(rejectionReason(release, cluster)).toBeUndefined();
 });
 
 test("after an upgrade is finalised, a peer on an earlier release is rejected with advice to upgrade", () => {
-  expect(rejectionReason(undefined, { final: "0.11.0" })).toBe(
-    "'n2' runs release 0.1.0, and this cluster's upgrade to 0.11.0 is final: start 'n2' with 0.11.0 or a later release",
+  expect(rejectionReason(undefined, { final: "0.12.0" })).toBe(
+    "'n2' runs release 0.1.0, and this cluster's upgrade to 0.12.0 is final: start 'n2' with 0.12.0 or a later release",
   );
   expect(rejectionReason("0.11.7", { final: "0.12.0", identity: OWN_IDENTITY })).toMatch(
     /^'n2' runs release 0\.11\.7/,
@@ -72,8 +95,8 @@ test("after an upgrade is finalised, a peer on an earlier release is rejected wi
 
 test.each([
   [undefined, {}],
-  ["0.10.9", {}],
-  ["0.10.0", { final: "0.10.0" }],
+  ["0.11.9", {}],
+  ["0.11.0", { final: "0.11.0" }],
   ["0.2.0", { final: "0.3.0" }],
 ])(
   "a peer before the baseline is rejected with the step to take (release %s, cluster %o)",
@@ -86,27 +109,28 @@ test.each([
 );
 
 test.each<Circumstances>([
-  { final: "0.10.0", ownSince: 0 },
+  { final: "0.11.0", ownSince: 0 },
   { ownSince: 1 },
   { ownSince: 0, peerSince: 1 },
 ])(
-  "a peer on 0.11.0 is rejected while the upgrade to that release is not final (%o)",
+  "a peer on 0.12.0 is rejected while the upgrade to that release is not final (%o)",
   (cluster) => {
-    expect(partsOfRefusal(rejectionReason("0.11.0", cluster) ?? "")).toEqual({
-      what: "'n2' runs release 0.11.0, and the upgrade to 0.11.0 is not final",
+    expect(partsOfRefusal(rejectionReason("0.12.0", cluster) ?? "")).toEqual({
+      what: "'n2' runs release 0.12.0, and the upgrade to 0.12.0 is not final",
       advice: expect.stringContaining(
-        "start 'n1' on 0.11.0 again, run `kv upgrade finalise --yes`",
+        "start 'n1' on 0.12.0 again, run `kv upgrade finalise --yes`",
       ),
     });
   },
 );
 
-test("a peer on 0.11.0 is rejected for 20 minutes after its finalisation, while it derives other write ids", () => {
-  const reason = rejectionReason("0.11.0", {
-    final: "0.11.0",
-    upgradedAtMs: NOW_MS - 19 * MINUTE_MS,
-  });
-  expect(partsOfRefusal(reason ?? "")?.advice).toBe("wait 1 min, and 'n1' connects to it");
+test.each<[Circumstances, string]>([
+  [{ idsSwitchedAtMs: NOW_MS - 19 * MINUTE_MS }, "wait 1 min, and 'n1' connects to it"],
+  [{ mirror: { ...PAIRED, idsSwitchedAtMs: NOW_MS - 18 * MINUTE_MS } }, "wait 2 min"],
+  [{ mirror: { ...PAIRED, upgradedPeerId: undefined } }, "finalise that site or remove the mirror"],
+])("a peer on 0.12.0 is rejected while it may derive other write ids (%j)", (cluster, advice) => {
+  const reason = rejectionReason("0.12.0", { final: "0.12.0", ownSince: NOW_MS, ...cluster });
+  expect(partsOfRefusal(reason ?? "")?.advice).toContain(advice);
 });
 
 describe("two nodes, of which only one has finalised an upgrade,", () => {
@@ -124,7 +148,7 @@ describe("two nodes, of which only one has finalised an upgrade,", () => {
       { id: SELF, finalisation: undefined, wallMs: NOW_MS, ...host },
       {
         peer: PEER,
-        nodeInfo: { release: BASELINE, features: [], since: 0, identity: OWN_IDENTITY, ...peer },
+        nodeInfo: { release: BASELINE, since: 0, identity: OWN_IDENTITY, ...peer },
       },
     );
 
@@ -181,7 +205,7 @@ test.each([
 );
 
 test("after an upgrade is finalised, a peer from another cluster is rejected", () => {
-  const reason = rejectionReason("0.12.0", { final: "0.11.0", identity: FOREIGN_IDENTITY });
+  const reason = rejectionReason("0.13.0", { final: "0.12.0", identity: FOREIGN_IDENTITY });
   expect(reason).toContain("'n2' belongs to another cluster of the same name");
   for (const part of [OWN_IDENTITY, FOREIGN_IDENTITY, "--peers", "--cluster-id", "--secret"]) {
     expect(reason).toContain(part);

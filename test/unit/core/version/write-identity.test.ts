@@ -23,3 +23,13 @@ test("the content hash of a write is stable across releases", () => {
     expect(writeIdentity({ writeId, ...write }).contentHash).toBe(write.hash);
   }
 });
+
+test("ttl=none is part of a write's identity, and leaves the hashes of other writes unchanged", () => {
+  const content = { ...BARE, value: Uint8Array.of(1) };
+  const put = { writeId: parseWriteId("a"), content, ttlSeconds: undefined };
+  const hashOf = (more: object): number => writeIdentity({ ...put, ...more }).contentHash;
+  const ordinary = [{}, { ttlSeconds: 60 }, { keepTtl: true }].map(hashOf);
+  expect(ordinary).toEqual([3628974023, 896573198, 2090303912]);
+  expect(ordinary).not.toContain(hashOf({ isPermanent: true }));
+  expect(ordinary).not.toContain(hashOf({ isPermanent: true, keepTtl: true }));
+});

@@ -137,8 +137,6 @@ export function startApi(overrides: {
         batch: () => Promise.reject(new Error("batch is not stubbed")),
         transact: () => Promise.reject(new Error("transact is not stubbed")),
         readAtomically: () => Promise.reject(new Error("readAtomically is not stubbed")),
-        agreeOnWriteId: async ({ currentId }) => ({ writeId: currentId, isStored: false }),
-        hasCurrentConfig: () => true,
         checkNotDelayed: async () => {},
         caughtUp: () => undefined,
         locate: () => {

@@ -86,7 +86,7 @@ class TwoNodes {
     void transport.open({
       handler,
       layout,
-      nodeInfo: () => ({ release: `${node}.0.0`, features: [], since: 0, identity: undefined }),
+      nodeInfo: () => ({ release: `${node}.0.0`, since: 0, identity: undefined }),
       refusalOfPeer: (_peer, handshake) =>
         node === this.rejectingNode ? `no connection to ${handshake?.release}` : undefined,
     });

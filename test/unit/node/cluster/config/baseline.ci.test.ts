@@ -171,14 +171,14 @@ describe.skipIf(!needsPreviousReleases())("a cluster that is finalised at 0.8.0"
     await expectServedBy(cluster, n1, n2);
   });
 
-  test("is upgraded from 0.11.0 node by node only 20 minutes after that release is final", async () => {
+  test("is upgraded from 0.12.0 node by node only 20 minutes after that release is final", async () => {
     const [cluster, n1, n2, n3] = await openOld();
     await restart(cluster, [n1, n2, n3], previousRelease);
     await restart(cluster, [n1], Node);
     await expectRefusedBy(
       cluster,
       n1,
-      "start 'n1' on 0.11.0 again, run `kv upgrade finalise --yes`",
+      "start 'n1' on 0.12.0 again, run `kv upgrade finalise --yes`",
     );
     await expectServedBy(cluster, n2, n3);
 
@@ -193,14 +193,14 @@ describe.skipIf(!needsPreviousReleases())("a cluster that is finalised at 0.8.0"
     await expectServedBy(cluster, n1, n2, n3);
   });
 
-  test("is not finalised by a new node that replaces a member while the others run 0.11.0", async () => {
+  test("is not finalised by a new node that replaces a member while the others run 0.12.0", async () => {
     const [cluster, n1, n2, n3] = await openOld();
     await restart(cluster, [n1, n2, n3], previousRelease);
     n1.kill();
     n1.disk = new SimulatedDisk();
     await restart(cluster, [n1], Node);
-    await expectRefusedBy(cluster, n1, "the upgrade to 0.11.0 is not final");
-    expect(n2.clusterConfig.finalisation?.release).toBe("0.8.0");
+    await expectRefusedBy(cluster, n1, "the upgrade to 0.12.0 is not final");
+    expect(n2.clusterConfig.finalisation?.release).toBe("0.11.0");
     await expectServedBy(cluster, n2, n3);
   });
 });

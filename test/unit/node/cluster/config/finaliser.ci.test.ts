@@ -133,7 +133,6 @@ describe("an upgrade", () => {
       expect(finalisation).toEqual({
         release: FORMAT_RELEASE,
         identity,
-        idsSwitchedAtMs: expect.any(Number),
       });
   });
 
@@ -230,7 +229,7 @@ describe("an upgrade under clock skew", () => {
 });
 
 describe("a member on a newer release", () => {
-  const NEWER_RELEASE = { release: "9.0.0", features: ["of-9"] };
+  const NEWER_RELEASE = { release: "9.0.0" };
 
   test.each([1, 2])(
     "serves requests with the older members, but the upgrade to its release cannot be finalised (n%i)",

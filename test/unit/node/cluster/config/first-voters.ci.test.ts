@@ -124,7 +124,7 @@ test("configuration changes fail until all members have the first voters", async
     message.to === n3.id && n1.clusterConfig.voters ? [] : deliveryPolicy(message);
   await cluster.time.runUntil(() => n2.clusterConfig.voters !== undefined);
   expect(n3.clusterConfig.voters).toBeUndefined();
-  // Without voters n3 has no lease that could expire. On release 0.11.0 it would serve with its stale configuration.
+  // Without voters n3 has no lease that could expire. On an earlier release it would serve with its stale configuration.
   const { code, message } = await cluster.errorOf(n2.change(create("carts")));
   expect(code).toBe("members-missing");
   expect(message).toContain("n3 did not confirm it. It takes effect only when every member has it");

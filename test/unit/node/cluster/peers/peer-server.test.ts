@@ -244,7 +244,6 @@ function encoded(
 
 const NEWER_PEER: NodeInfo = {
   release: "9.0.0",
-  features: ["newer-formats"],
   since: 0,
   identity: undefined,
 };

@@ -53,7 +53,7 @@ test("a peer older than the baseline is reported as unreachable, with the reason
   await cluster.time.advance(1_000);
   expect(await collectReports(cluster, cluster.node(1))).toMatchObject({
     n2: expect.stringMatching(
-      /^unreachable: 'n2' runs release 0.6.0, and 'n1' needs peers on 0.11.0/,
+      /^unreachable: 'n2' runs release 0.6.0, and 'n1' needs peers on 0.12.0/,
     ),
   });
 });

@@ -5,7 +5,6 @@ import { nodeInfoHeaders, nodeInfoIn } from "../../../../../src/node/io/peer/nod
 
 const HANDSHAKE: NodeInfo = {
   release: "0.2.0",
-  features: ["live-lists", "values-apart"],
   // When an earlier release last used the sender's data directory, or 0 if none did.
   since: 1_797_920_000_000,
   identity: "0123456789abcdef",
@@ -26,8 +25,8 @@ test("a peer of release 0.1.0 has no handshake fields", () => {
   expect(nodeInfoIn({ "kv-peer-version": "9" })).toBeUndefined();
 });
 
-test("the peer handshake preserves feature names that this release does not know", () => {
-  const later = { ...HANDSHAKE, release: "12.0.3-rc.1", features: ["live-lists", "of-2031"] };
+test("the peer handshake accepts a later release with a suffix", () => {
+  const later = { ...HANDSHAKE, release: "12.0.3-rc.1" };
   expect(nodeInfoIn(nodeInfoHeaders(later))).toEqual(later);
 });
 
@@ -52,16 +51,6 @@ test.each([
     "a malformed list of data directory ids",
     { "kv-peer-remembered": "1,2" },
     { ...HANDSHAKE, remembered: undefined },
-  ],
-  [
-    "malformed feature names",
-    { "kv-peer-features": "a b,,x,é" },
-    { ...HANDSHAKE, features: ["x"] },
-  ],
-  [
-    "too many feature names",
-    { "kv-peer-features": "x,".repeat(9_999) },
-    { ...HANDSHAKE, features: [] },
   ],
 ])("an invalid handshake header is treated as absent: %s", (_name, headers, expected) => {
   expect(nodeInfoIn({ ...HEADERS, ...headers })).toEqual(expected);

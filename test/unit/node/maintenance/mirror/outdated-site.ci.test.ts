@@ -1,6 +1,8 @@
-// Site a is upgraded with all nodes stopped, while site b stays on release 0.9.0, which derives other write ids.
+// Site a is upgraded with all nodes stopped, while site b stays on an earlier release, which derives other write ids.
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../../src/core/buckets/bucket.ts";
+import { finaliseChange } from "../../../../../src/core/layout/finalisation.ts";
+import { BASELINE } from "../../../../../src/core/releases/release.ts";
 import { encodeSiteRequest } from "../../../../../src/core/messages/mirror.ts";
 import { Node } from "../../../../../src/node/wiring/node.ts";
 import { previousReleaseNode } from "../../../../support/previous-release/node.ts";
@@ -13,7 +15,7 @@ import { TwoSites } from "../../../../support/virtual/two-sites.ts";
 import { valuesAt } from "./support.ts";
 
 const STEP =
-  /not finalised at release 0\.10\.0 or later; upgrade it, and run 'kv upgrade finalise' there/;
+  /not finalised at release 0\.12\.0 or later; upgrade it, and run 'kv upgrade finalise' there/;
 
 async function openOnOldRelease({ twoWay }: { twoWay: boolean }): Promise<TwoSites> {
   const programs = { 1: await previousReleaseNode(RELEASE_0_9_0) };
@@ -24,16 +26,25 @@ async function openOnOldRelease({ twoWay }: { twoWay: boolean }): Promise<TwoSit
 }
 
 describe.skipIf(!needsPreviousReleases())("a site of release 0.9.0", () => {
-  test("is refused with the step to take, and its writes arrive once it is upgraded", async () => {
+  test("is refused with the step to take, and its writes arrive once it is finalised at the baseline", async () => {
     const sites = await openOnOldRelease({ twoWay: true });
     await restartAllOn(sites.a, Node);
+    const b1 = sites.b.node(1);
+    await sites.b.run(b1.stop());
+    b1.program = await previousReleaseNode();
+    await sites.b.run(b1.start());
     await sites.b.run(sites.b.node(1).put("k", "v"));
     await sites.time.advance(10_000);
     expect(JSON.stringify(await sites.status("a"))).toMatch(STEP);
     expect(await valuesAt(sites, "a", "k")).not.toContain("v");
-    await restartAllOn(sites.b, Node);
+    await sites.b.run(b1.change(finaliseChange(new Uint8Array(8), BASELINE)));
     await sites.caughtUp("a");
     expect(await valuesAt(sites, "a", "k")).toEqual(["v"]);
+    // Otherwise a node of 0.12.0 would derive other write ids: at site b now, and at site a after a rollback.
+    for (const site of [sites.a, sites.b]) {
+      const mirror = site.node(1).clusterConfig.mirrors?.get(DEFAULT_BUCKET);
+      expect(mirror?.upgradedPeerId).toBe(mirror?.peerId ?? "a peer");
+    }
   });
 
   test("that was promoted by force still makes its old source read-only", async () => {
