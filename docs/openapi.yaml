@@ -4111,7 +4111,7 @@ components:
           type: array
           items: { type: object }
         nowMs:
-          description: The node's clock, in Unix milliseconds. A node of 0.11.0 sends neither this nor `jobs`.
+          description: The node's clock, in Unix milliseconds.
           type: integer
           format: int64
         jobs:
