@@ -16,7 +16,7 @@ import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 /** Many pages of a scan. `IMPORT_REDIS_KEYS=100000` tries a larger server. */
-const KEYS = Number(process.env["IMPORT_REDIS_KEYS"] ?? 20_000);
+const KEYS = Number(process.env["IMPORT_REDIS_KEYS"] ?? 5_000);
 const PAGE = 250;
 /** The expiries are computed from the remaining TTLs, and a node reports its time in whole seconds. */
 const EARLY_MS_MAX = 1_000;

@@ -432,8 +432,9 @@ describeEachProxy("logs", (program) => {
       "/secret",
     ];
     for (const target of targets) await send({ port, target });
-    const headers = { "Content-Length": "5000000" };
-    await send({ port, method: "PUT", target: "/v1/kv/b/secret", headers });
+    const body = Buffer.alloc(5_000_000);
+    // The proxy may close the connection while the body is still being sent.
+    await Promise.allSettled([send({ port, method: "PUT", target: "/v1/kv/b/secret", body })]);
     await proxy.accessLog(targets.length + 1);
     expect(await proxy.output()).not.toContain("secret");
   });

@@ -1,29 +1,25 @@
 /**
- * A year in the life of a cluster. Its applications work for a few seconds a day, and the machines are suspended for
+ * The days in the life of a cluster. Its applications work for a few seconds a day, and the machines are suspended for
  * the rest of it, because a year of heartbeats would take days to simulate.
  */
-import { json } from "node:stream/consumers";
-import { getHeapSnapshot } from "node:v8";
-import { expect, test } from "vitest";
-import { parseBucketName, type BucketName } from "../../src/core/ids.ts";
-import { parseRecordKey } from "../../src/core/record-key.ts";
-import { valueOf, VirtualCluster } from "../support/virtual/virtual-cluster.ts";
-import type { VirtualNode } from "../support/virtual/virtual-node.ts";
+import { expect } from "vitest";
+import { parseBucketName, type BucketName } from "../../../src/core/ids.ts";
+import { parseRecordKey } from "../../../src/core/record-key.ts";
+import { valueOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
+import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 
-const DAYS = 365;
-/** The journal of the Merkle trees is a ring, which this workload fills in about 215 days. */
-const LEVEL_FROM_DAY = 240;
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 /** Enough for one round of tombstone collection. */
 const COLLECTION_MS = 12_000;
-/** Per bucket. Half of them expire, and the others are deleted on the next day. */
-const NEW_KEYS_PER_DAY = 20;
+/** Per day. Half of them expire, and the others are deleted on the next day. */
+const NEW_KEYS_PER_BUCKET = 20;
 const LASTING_KEYS = ["ada", "bob", "eve"];
 const BUCKETS = (["lww", "siblings", "strong"] as const).map((mode) => ({
   mode,
   bucket: parseBucketName(mode),
 }));
+export const NEW_KEYS_PER_DAY = NEW_KEYS_PER_BUCKET * BUCKETS.length;
 const OPTIONS = {
   antiEntropyKeysPerSecond: 1_000,
   antiEntropyEveryMs: 20 * HOUR_MS,
@@ -34,20 +30,19 @@ const OPTIONS = {
   recordCacheBytes: 64 * 1024,
 };
 
-/**
- * The kinds of heap objects that hold data. V8's compiled code keeps growing for a long time, and hash tables jump between two capacities.
- */
-const DATA_TYPES = new Set(["object", "string", "closure", "number"]);
-
-interface HeapSnapshot {
-  readonly snapshot: { readonly meta: { node_fields: string[]; node_types: [string[]] } };
-  readonly nodes: readonly number[];
-}
-
-interface Sample {
+export interface Sample {
   readonly storedBytes: number;
   readonly records: number;
   readonly largestRecordBytes: number;
+}
+
+export async function openCluster(): Promise<VirtualCluster> {
+  const cluster = await VirtualCluster.open({ options: OPTIONS });
+  for (const { bucket: name, mode } of BUCKETS)
+    await cluster.run(
+      cluster.node(1).change({ kind: "put", name, properties: { mode }, expect: "any" }),
+    );
+  return cluster;
 }
 
 /** Reads the key and overwrites it, or deletes it, as an application that resolves siblings does. */
@@ -74,7 +69,7 @@ function updateLastingKeys(node: VirtualNode, value: string): Promise<unknown> {
 
 function churn(node: VirtualNode, day: number): Promise<unknown> {
   const writes = BUCKETS.flatMap(({ bucket }) =>
-    Array.from({ length: NEW_KEYS_PER_DAY / 2 }, (_, i) => [
+    Array.from({ length: NEW_KEYS_PER_BUCKET / 2 }, (_, i) => [
       node.put(`session/${day}/${i}`, "v".repeat(100), { bucket, ttlSeconds: 3_600 }),
       node.put(`order/${day}/${i}`, "v".repeat(100), { bucket }),
       day === 0 ? undefined : replace(node, { bucket, key: `order/${day - 1}/${i}` }, undefined),
@@ -84,7 +79,7 @@ function churn(node: VirtualNode, day: number): Promise<unknown> {
 }
 
 /** n2 and n3 take turns to crash, to lose power and to restart. n1 runs all year, so that a leak would show. */
-async function liveOneDay(cluster: VirtualCluster, day: number): Promise<void> {
+export async function liveOneDay(cluster: VirtualCluster, day: number): Promise<Sample> {
   const steady = cluster.node(1);
   const victim = cluster.node(2 + (day % 2));
   await cluster.run(churn(cluster.node(1 + (day % 3)), day));
@@ -100,6 +95,7 @@ async function liveOneDay(cluster: VirtualCluster, day: number): Promise<void> {
   await suspend(cluster, 2 * HOUR_MS);
   await suspend(cluster, DAY_MS - (cluster.time.now() % DAY_MS));
   await cluster.time.advance(COLLECTION_MS);
+  return sampleOf(cluster);
 }
 
 async function suspend(cluster: VirtualCluster, ms: number): Promise<void> {
@@ -125,60 +121,30 @@ function sampleOf({ nodes }: VirtualCluster): Sample {
   };
 }
 
-/** The bytes of live objects, without what only the test's own adapters have recorded. */
-async function heapBytesOf(cluster: VirtualCluster): Promise<number> {
-  cluster.requests.length = 0;
-  cluster.collectedVersions.clear();
-  for (const { disk, telemetry } of cluster.nodes) {
-    telemetry.clearRecordings();
-    // The second rotation turns the first one's log into tables.
-    disk.rotateLog();
-    disk.rotateLog();
-  }
-  const { snapshot, nodes } = (await json(getHeapSnapshot())) as HeapSnapshot;
-  const {
-    node_fields: fields,
-    node_types: [types],
-  } = snapshot.meta;
-  const [typeAt, sizeAt] = [fields.indexOf("type"), fields.indexOf("self_size")];
-  let bytes = 0;
-  for (let at = 0; at < nodes.length; at += fields.length)
-    if (DATA_TYPES.has(types[nodes[at + typeAt] ?? 0] ?? "")) bytes += nodes[at + sizeAt] ?? 0;
-  return bytes;
-}
-
 function peakOf(samples: readonly Sample[], figure: keyof Sample): number {
   return Math.max(...samples.map((sample) => sample[figure]));
 }
 
-test("after a year of daily crashes, expiries and deletes, nothing has grown and no write was refused", async () => {
-  const cluster = await VirtualCluster.open({ options: OPTIONS });
-  for (const { bucket: name, mode } of BUCKETS)
-    await cluster.run(
-      cluster.node(1).change({ kind: "put", name, properties: { mode }, expect: "any" }),
-    );
-  const samples: Sample[] = [];
-  let levelHeapBytes = 0;
-  for (let day = 0; day < DAYS; day++) {
-    await liveOneDay(cluster, day);
-    samples.push(sampleOf(cluster));
-    if (day === LEVEL_FROM_DAY) levelHeapBytes = await heapBytesOf(cluster);
-  }
-
-  const [before, last] = [samples.slice(LEVEL_FROM_DAY - 14, LEVEL_FROM_DAY), samples.slice(-14)];
-  for (const figure of ["storedBytes", "records", "largestRecordBytes"] as const)
+/** Compares the last two weeks with the two weeks before `fromDay`. */
+export function expectLevel(
+  samples: readonly Sample[],
+  fromDay: number,
+  figures: readonly (keyof Sample)[],
+): void {
+  const [before, last] = [samples.slice(fromDay - 14, fromDay), samples.slice(-14)];
+  for (const figure of figures)
     expect(peakOf(last, figure), figure).toBeLessThanOrEqual(1.05 * peakOf(before, figure));
-  // Less than the smallest leak: a Map entry with a string for each key since then.
-  const keysSince = (DAYS - LEVEL_FROM_DAY) * NEW_KEYS_PER_DAY * BUCKETS.length;
-  expect((await heapBytesOf(cluster)) - levelHeapBytes).toBeLessThan(64 * keysSince);
+}
+
+export async function expectLatestValues(cluster: VirtualCluster, days: number): Promise<void> {
   for (const { bucket } of BUCKETS) {
     for (const key of LASTING_KEYS) {
       const read = await cluster.run(cluster.node(1).get(key, { bucket }));
-      expect(valueOf(read), `${bucket}/${key}`).toBe(`evening ${DAYS - 1}`);
+      expect(valueOf(read), `${bucket}/${key}`).toBe(`evening ${days - 1}`);
     }
     const { keys } = await cluster.run(cluster.node(1).list({ bucket, prefix: "order/" }));
-    expect(keys, `the live orders in ${bucket}`).toHaveLength(NEW_KEYS_PER_DAY / 2);
+    expect(keys, `the live orders in ${bucket}`).toHaveLength(NEW_KEYS_PER_BUCKET / 2);
   }
   const visits = cluster.node(1).get("visits", { bucket: parseBucketName("strong") });
-  expect(valueOf(await cluster.run(visits))).toBe(String(3 * DAYS));
-});
+  expect(valueOf(await cluster.run(visits))).toBe(String(3 * days));
+}
