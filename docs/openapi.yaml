@@ -2569,7 +2569,7 @@ components:
     Context:
       name: KV-Context
       in: header
-      description: The causal context from an earlier response for the same key. Mode `siblings` only.
+      description: The causal context from an earlier response for the same key, or `none` to replace nothing. Mode `siblings` only.
       schema: { $ref: "#/components/schemas/Context" }
       example: bm90LWEtY29udGV4dA
     Session:

@@ -1,3 +1,4 @@
+import { EMPTY_CONTEXT } from "../core/causal/empty-context.ts";
 import { parseBucketName } from "../core/ids.ts";
 import {
   checkNames,
@@ -137,8 +138,11 @@ export class JsonBucket<T = unknown> {
     return this.#entry(copyOfKey(key), await this.#client.get(key, this.#scoped(options)));
   }
 
+  /** In a `siblings` bucket, pass `context: entry?.context`. If there was no entry, the put replaces nothing. */
   async put(key: Key, value: T, options: InBucket<PutOptions> = {}): Promise<WriteResult> {
     const scoped = { ...this.#scoped(options), contentType: JSON_TYPE };
+    // Omitting it would overwrite a concurrent value in a bucket with `blindWrites: "overwrite"`.
+    if ("context" in scoped && scoped.context === undefined) scoped.context = EMPTY_CONTEXT;
     return this.#client.put(key, strictJsonText(value), scoped);
   }
 

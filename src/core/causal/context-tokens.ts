@@ -2,7 +2,8 @@ import { DecodeError } from "../encoding/codec.ts";
 import { Seal, type SealOptions } from "../access/seal.ts";
 import type { RecordKey } from "../record-key.ts";
 import { decodeContext, encodeContext } from "./context.ts";
-import type { CausalContext } from "./vector-clock.ts";
+import { EMPTY_CONTEXT } from "./empty-context.ts";
+import { NOTHING_SEEN, type CausalContext } from "./vector-clock.ts";
 
 /** In characters. A token has 27 per actor, and those of releases up to 0.7.0 list every actor that wrote the key. */
 const PARSED_LENGTH_MAX = 16 * 1024;
@@ -37,6 +38,7 @@ export class ContextTokens {
 
   /** @throws KvError `context-invalid` */
   parse(key: RecordKey, token: string): CausalContext {
+    if (token === EMPTY_CONTEXT) return NOTHING_SEEN;
     if (token.length > PARSED_LENGTH_MAX) throw this.#seal.refusal("it exceeds 16 KiB");
     const body = this.#seal.open(token, (bytes) => signedBytes(key, bytes));
     try {

@@ -284,6 +284,28 @@ describe("keepTtl", () => {
   });
 });
 
+test.each(["sibling", "overwrite", "refuse"])(
+  "with blindWrites %s, a JSON put after a read of an absent key keeps a concurrent value",
+  async (blindWrites) => {
+    const name = `blind-${blindWrites}`;
+    await client.admin.putBucket(name, { mode: "siblings", blindWrites });
+    const baskets = client.jsonBucket<string[]>(name, { merge: (all) => all.flat().toSorted() });
+    for (const key of ["new", "deleted"]) {
+      if (key === "deleted") await baskets.update(key, () => ["old"]);
+      if (key === "deleted") await baskets.update(key, () => null);
+      const entry = await baskets.getEntry(key);
+      await baskets.put(key, ["apples"], { context: entry?.context });
+      await baskets.put(key, ["pears"], { context: entry?.context });
+      expect(await baskets.get(key)).toEqual(["apples", "pears"]);
+    }
+  },
+);
+
+test.each(["default", "strong"])("an undefined context stores nothing in %s", async (bucket) => {
+  const put = client.jsonBucket(bucket).put("k", 1, { context: undefined });
+  await expect(put).rejects.toMatchObject({ code: "bucket-mode-unfit" });
+});
+
 test("another copy of the client recognises the errors, but a subclass does not claim them", async () => {
   const error: unknown = await client.get("k", { bucket: "missing" }).catch((thrown) => thrown);
   expect(Object.getPrototypeOf(error)).not.toBe(KvError.prototype);

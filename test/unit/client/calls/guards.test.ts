@@ -10,7 +10,8 @@ const WRITES: readonly (readonly [string, readonly string[], Write])[] = [
   ["touch", ["ifMatch"], (kv, guard) => kv.touch("k", { ttlSeconds: 1, ...guard })],
   ["increment", ["ifMatch", "min", "max"], (kv, guard) => kv.increment("k", guard)],
   ["refund", ["ifMatch"], (kv, guard) => kv.refund("k", guard)],
-  ["a JSON bucket", ["ifMatch", "context"], (kv, guard) => kv.jsonBucket("b").put("k", 1, guard)],
+  ["a JSON bucket", ["ifMatch"], (kv, guard) => kv.jsonBucket("b").put("k", 1, guard)],
+  ["its delete", ["ifMatch", "context"], (kv, guard) => kv.jsonBucket("b").delete("k", guard)],
   [
     "a batch",
     ["ifMatch", "context"],
