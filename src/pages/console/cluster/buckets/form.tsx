@@ -31,7 +31,8 @@ export function BucketForm({
   const [name, setName] = useState(bucket?.name ?? "");
   const [typed, setTyped] = useState<Typed>({ mode: bucket?.mode ?? "lww" });
   const members = newest.value?.members.length ?? 1;
-  const parsed = propertiesFrom(typed, bucket);
+  const pendingN = newest.value?.buckets.find((each) => each.name === bucket?.name)?.next?.n;
+  const parsed = propertiesFrom(typed, bucket, pendingN);
   const isValid = typeof parsed !== "string";
   const properties = isValid ? parsed : {};
   const outcome = isValid ? outcomeOf(properties, members, bucket) : parsed;
@@ -45,13 +46,15 @@ export function BucketForm({
       : lostGuarantees(bucket, outcome, members);
   const { lost } = losses;
   const fields = NAMES.filter((each) => hasProperty(mode, each));
+  const shown =
+    typeof defaults === "string" ? undefined : { ...defaults, n: pendingN ?? defaults.n };
   const field = (each: PropertyName) => (
     <Property
       key={each}
       name={each}
       isFixed={each === "mode" && bucket !== undefined}
       value={typed[each]}
-      defaults={typeof defaults === "string" ? "" : String(defaults[each] ?? "none")}
+      defaults={shown === undefined ? "" : String(shown[each] ?? "none")}
       onInput={(text) => setTyped({ ...typed, [each]: text })}
     />
   );
@@ -78,12 +81,20 @@ export function BucketForm({
             />
           </label>
         )}
+        {bucket !== undefined && pendingN !== undefined && (
+          <p class="small" role="status">
+            A rebalance is changing n from {bucket.n} to {pendingN}.{" "}
+            {properties.n === bucket.n
+              ? "Saving cancels that change."
+              : `To cancel that change, set n to ${bucket.n}.`}
+          </p>
+        )}
         {fields.filter((each) => FIRST.includes(each)).map(field)}
         <details>
           <summary>Advanced properties</summary>
           <div class="stack">{fields.filter((each) => !FIRST.includes(each)).map(field)}</div>
         </details>
-        {bucket !== undefined && properties.n !== undefined && (
+        {bucket !== undefined && properties.n !== undefined && properties.n !== bucket.n && (
           <p class="small soft">
             Changing n starts a rebalance. The new n takes effect when the rebalance completes;
             until then you can cancel it.{" "}

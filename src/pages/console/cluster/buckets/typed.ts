@@ -27,11 +27,16 @@ export function typedOf(bucket: Bucket): Typed {
  * Parses the form into a request. Unchanged properties, and those that the mode does not have, are omitted. If N
  * changes, a typed R or W is sent even if it is unchanged, because a node would otherwise scale it.
  *
+ * @param pendingN the N to which a rebalance is changing the bucket. The present N is then a change: it cancels that one.
  * @returns a message that quotes the first invalid field, if there is one
  */
-export function propertiesFrom(typed: Typed, bucket?: Bucket): BucketSettings | string {
+export function propertiesFrom(
+  typed: Typed,
+  bucket?: Bucket,
+  pendingN?: number,
+): BucketSettings | string {
   const mode = typed.mode ?? "lww";
-  const before = bucket === undefined ? {} : typedOf(bucket);
+  const before = bucket === undefined ? {} : typedOf({ ...bucket, n: pendingN ?? bucket.n });
   const properties = new Map<PropertyName, unknown>();
   for (const name of NAMES.filter((each) => hasProperty(mode, each))) {
     const text = typed[name]?.trim() ?? "";

@@ -42,6 +42,15 @@ describe("the bucket form", () => {
     expect(propertiesFrom(typed, bucket("wide", { n: 5 }))).toEqual({ n: 3, r: 2, w: 3 });
   });
 
+  test("sends the present N only if it was typed while a change to another is pending (N=3 to 1)", () => {
+    const forms = [{ n: "3" }, { n: "1" }, { ttlSeconds: "60" }];
+    expect(forms.map((typed) => propertiesFrom(typed, bucket("b"), 1))).toEqual([
+      { n: 3 },
+      {},
+      { ttlSeconds: 60 },
+    ]);
+  });
+
   test.each(["2h", "7,200", "1e3", "0x10", "-1"])(
     "rejects ttlSeconds %s and quotes it in the error",
     (text) => {
