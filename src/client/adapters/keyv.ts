@@ -46,6 +46,7 @@ export class KeyvQuorate {
   #omitsNamespace = false;
   /** Those of the other Keyv 5 instances that share this store. */
   readonly #earlierNamespaces = new Set<string | undefined>();
+  #keyvCount = 0;
 
   // Hidden from Keyv 5, which expects other result types and would skip its hooks. It writes concurrently by itself.
   static {
@@ -91,7 +92,8 @@ export class KeyvQuorate {
   }
 
   async clear(): Promise<void> {
-    this.#checkNotShared();
+    // Keyv 5 does not say whose call this is, so one Keyv could delete the other's entries.
+    if (this.#isShared) throw sharedStore("clear() deleted nothing");
     await this.#keys.clear({ namespace: prefixOf(this.namespace) });
     if (!this.#omitsNamespace || !this.namespace) return;
     throw new TypeError(
@@ -99,8 +101,19 @@ export class KeyvQuorate {
     );
   }
 
-  iterator<Value = string>(namespace?: string): AsyncGenerator<(string | Awaited<Value>)[], void> {
-    return this.#keys.texts(prefixOf(namespace));
+  /**
+   * A Keyv 5 reads this once, just after it has set its `namespace`. It later passes the store's namespace, which is that
+   * of the last Keyv, and drops the keys that lack it. So no earlier Keyv can get its own entries.
+   */
+  get iterator(): <Value = string>(
+    namespace?: string,
+  ) => AsyncGenerator<(string | Awaited<Value>)[], void> {
+    const [own, position] = [this.namespace, this.#keyvCount];
+    return (namespace) => {
+      const isOwn = position === this.#keyvCount && namespace === own;
+      if (this.#isShared && !isOwn) throw sharedStore("iterator() cannot list the keys");
+      return this.#keys.texts(prefixOf(namespace));
+    };
   }
 
   async disconnect(): Promise<void> {
@@ -114,22 +127,24 @@ export class KeyvQuorate {
    */
   on(): this {
     if ("namespace" in this) this.#earlierNamespaces.add(this.namespace);
+    this.#keyvCount += 1;
     return this;
   }
 
-  /** Keyv 5 does not say whose `clear()` it is, so with two namespaces one Keyv could delete the other's entries. */
-  #checkNotShared(): void {
-    if (this.#earlierNamespaces.values().every((earlier) => earlier === this.namespace)) return;
-    const detail =
-      "clear() deleted nothing, because Keyv instances with different namespaces share this KeyvQuorate: create one for each, with the same client";
-    // By default, Keyv 5 hides the error.
-    process.emitWarning(detail, { code: "QUORATE_ADAPTER" });
-    throw new TypeError(detail);
+  get #isShared(): boolean {
+    return this.#earlierNamespaces.values().some((earlier) => earlier !== this.namespace);
   }
 
   #noteKey(key: unknown): void {
     this.#omitsNamespace ||= !String(key).startsWith(prefixOf(this.namespace));
   }
+}
+
+function sharedStore(consequence: string): TypeError {
+  const detail = `${consequence}, because Keyv instances with different namespaces share this KeyvQuorate: create one for each, with the same client`;
+  // By default, Keyv 5 hides the error of `clear()`.
+  process.emitWarning(detail, { code: "QUORATE_ADAPTER" });
+  return new TypeError(detail);
 }
 
 /** Like `Promise.all`, but reports a failure only once no write is still running. */

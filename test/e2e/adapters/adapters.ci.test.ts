@@ -109,10 +109,25 @@ describe.each([
     );
   });
 
+  test("a shared store never iterates over another namespace", async () => {
+    const store = new KeyvQuorate(isolatedOptions());
+    const cache = createKeyv(store, "cache");
+    const sameCache = createKeyv(store, "cache");
+    await sameCache.set("a", 1);
+    expect(await collect(cache.iterator?.(undefined))).toEqual([["a", 1]]);
+    const users = createKeyv(store, "users");
+    await users.set("ada", 2);
+    expect(await collect(users.iterator?.(undefined))).toEqual([["ada", 2]]);
+    expect(await collect(cache.iterator?.(undefined)).catch(String)).toEqual(
+      separator === ":" ? expect.stringContaining("create one for each") : [["a", 1]],
+    );
+  });
+
   test("the namespace of a store's only Keyv can be changed", async () => {
     const keyv = createKeyv(new KeyvQuorate(isolatedOptions()), "before");
     keyv.namespace = "after";
     await keyv.set("a", 1);
+    expect(await collect(keyv.iterator?.(undefined))).toEqual([["a", 1]]);
     await keyv.clear();
     expect(await keyv.get("a")).toBeUndefined();
   });
