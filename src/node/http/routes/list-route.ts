@@ -5,6 +5,7 @@ import { beginsWith, type KeySelection } from "../../../core/listing/key-range.t
 import type { ListedMetadata } from "../../../core/listing/listed-metadata.ts";
 import { KEY_OPERATIONS } from "../../../core/key-operations.ts";
 import { LIST_LIMIT_MAX, type ReadResult } from "../../../ports/operations.ts";
+import { hasProxyHeader } from "../access/origin-guard.ts";
 import type { Exchange } from "../exchange.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery, sessionOf } from "../request/parameters.ts";
@@ -98,13 +99,23 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
  * that looks up a session id from a cookie must not get all session ids. So a listing needs a parameter that no read
  * takes.
  */
-function checkIsListing({ headers }: Exchange["request"], query: string): void {
+function checkIsListing(request: Exchange["request"], query: string): void {
   const names = [...new URLSearchParams(query).keys()];
   const ofReads: readonly string[] = KEY_OPERATIONS.get.query;
   if (names.some((name) => !ofReads.includes(name))) return;
-  // The client and `kv` of 0.12.0 list a whole bucket with only `timeout`. HTTP libraries send one of these headers.
-  if (names.includes("timeout") && (headers["user-agent"] ?? headers.accept) === undefined) return;
+  if (names.includes("timeout") && mayBeOlderClient(request)) return;
   throw new KvError("key-invalid", "the path has no key; to list the bucket, add ?prefix=");
+}
+
+/**
+ * The client and `kv` of 0.12.0 list a whole bucket with only `timeout`, and send no header of their own. Most HTTP
+ * libraries send `User-Agent` or `Accept`, and Python's `http.client` refuses compression. `node:http` differs only in
+ * that it capitalises `Host`, which a proxy may do too.
+ */
+function mayBeOlderClient({ headers, rawHeaders }: Exchange["request"]): boolean {
+  if ((headers["user-agent"] ?? headers.accept) !== undefined) return false;
+  if (headers["accept-encoding"] === "identity") return false;
+  return rawHeaders[0] === "host" || hasProxyHeader(headers);
 }
 
 /** @throws KvError `parameter-invalid` if the parameters contradict each other */

@@ -1,4 +1,6 @@
 // Key listings, with a stubbed coordinator that records its `requests` and returns PAGE by default.
+import { once } from "node:events";
+import { get, type IncomingMessage } from "node:http";
 import { request as sendBare } from "undici";
 import { afterEach, describe, expect, test } from "vitest";
 import { KvError } from "../../../../../src/core/errors.ts";
@@ -220,6 +222,18 @@ describe("GET /v1/kv/{bucket}/", () => {
     expect(await Promise.all(["?r=2&timeout=500", "?r=2", ""].map(statusOf))).toEqual([
       200, 400, 400,
     ]);
+  });
+
+  test.each([
+    ["node:http", {}, 400],
+    ["Python's http.client behind a proxy", { Via: "p", "Accept-Encoding": "identity" }, 400],
+    ["the client of 0.12.0 behind a proxy", { Via: "p" }, 200],
+  ])("with only a timeout, and the headers of %s", async (_, headers, status) => {
+    await sendRequest("/v1/kv/default/?limit=1");
+    const request = get({ ...api?.address, path: "/v1/kv/default/?timeout=500", headers });
+    const [response] = (await once(request, "response")) as [IncomingMessage];
+    response.destroy();
+    expect(response.statusCode).toBe(status);
   });
 
   test("rejects unknown KV headers, If-Match and invalid bucket names", async () => {
