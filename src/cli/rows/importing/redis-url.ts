@@ -5,8 +5,8 @@ import { malformed } from "../row.ts";
 
 const DEFAULT_PORT = 6379;
 const SCHEME = /^[a-z][a-z\d+.-]*:\/\//i;
-/** `HOST:PORT`, perhaps with options, or a whole command. */
-const ADDRESS = /^[\w.[\]:-]+:\d+(?:[\s,;:/]|$)|^(?:redis|valkey)-cli\s/;
+/** `[PASSWORD@]HOST:PORT`, perhaps with options, or a whole command. */
+const ADDRESS = /(?:^|@)[\w.[\]:-]+:\d+(?:[\s,;:/]|$)|^(?:redis|valkey)-cli\s/;
 
 export interface RedisUrl {
   readonly host: string;

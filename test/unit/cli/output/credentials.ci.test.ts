@@ -138,6 +138,10 @@ describe("kv", () => {
     },
   );
 
+  test("import does not print a password that precedes an address", async () => {
+    expect(await outputOf(["import", "s3cret@127.0.0.1:1"])).not.toMatch(LEAK);
+  });
+
   test("import reads a file whose name looks like an address", async () => {
     const file = join(temporaryFolder(), "12:00@east,password=no.jsonl");
     await writeFile(file, '{"key":"a","value":"1"}');
