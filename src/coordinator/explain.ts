@@ -6,7 +6,7 @@ import type { Deadline } from "./engine/deadline.ts";
 import type { RecordKey } from "../core/record-key.ts";
 import type { Phase } from "./engine/phase.ts";
 import { Round } from "./engine/round.ts";
-import type { Target } from "./target.ts";
+import type { AdmittedTarget } from "./admission/operation.ts";
 import type { ReplicaResponse } from "../core/response.ts";
 import { assert } from "../core/assert.ts";
 import type { NodeId } from "../core/ids.ts";
@@ -24,7 +24,7 @@ const EXPLAIN: Phase<RecordKey, ReadResponse> = {
  * backs the result. It repairs nothing, so it shows the replicas as they are.
  */
 export async function explainKey(
-  target: Target,
+  target: AdmittedTarget,
   deadline: Deadline,
   modules: ProtocolModules,
 ): Promise<ExplainResult> {

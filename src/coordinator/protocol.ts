@@ -5,15 +5,13 @@ import type { KvRecord } from "../core/version/record.ts";
 import type { Content } from "../core/version/version.ts";
 import { writeIdentity } from "../core/version/write-identity.ts";
 import type { ReadRequest, ReadResult, WriteRequest, WriteResult } from "../ports/operations.ts";
-import { KvError } from "../core/errors.ts";
-import type { ReusedNames } from "./admission/reused-names.ts";
+import type { AdmittedTarget } from "./admission/operation.ts";
 import type { Deadline } from "./engine/deadline.ts";
 import type { ForwardPlan } from "./forwarding/forward-plan.ts";
 import type { RestoreModules } from "./lww/restore-write.ts";
 import type { WriteModules } from "./quorum/assign-timestamp.ts";
 import type { ReadModules } from "./quorum/quorum-read.ts";
 import type { WriteBackPlan } from "./quorum/read-repair.ts";
-import type { Target } from "./target.ts";
 import { limitsOf } from "../core/mirror/mirror.ts";
 import type { StepModules } from "./intents/steps.ts";
 
@@ -41,7 +39,7 @@ export interface Protocol {
 
 export interface ReadOperation {
   readonly request: Omit<ReadRequest, "timeoutMs">;
-  readonly target: Target;
+  readonly target: AdmittedTarget;
   readonly r: number;
   readonly deadline: Deadline;
   /** Fail with `LargeRecord` rather than fetch one. That bounds the memory of a batch. */
@@ -52,51 +50,28 @@ export interface WriteOperation {
   readonly request: Omit<WriteRequest, "content" | "timeoutMs">;
   /** undefined: a delete, or an update (a touch or an increment, which derives the new value from the stored one). */
   readonly content: Content | undefined;
-  readonly target: Target;
+  readonly target: AdmittedTarget;
   readonly w: number;
   readonly deadline: Deadline;
 }
 
 export interface ProtocolModules extends ReadModules, WriteModules, StepModules, RestoreModules {
   readonly generateWriteId: () => WriteId;
-  /** Recognises requests that may be meant for a removed bucket of the same name; see {@link checkNotDelayed}. */
-  readonly reusedNames: Pick<ReusedNames, "isDelayed" | "awaitClientClose">;
   /** Encodes and parses the tokens of client sessions, which give guarantees such as read-your-writes. */
   readonly sessions: SessionTokens;
   /** Encodes and parses the causal context tokens of `siblings` keys. */
   readonly tokens: ContextTokens;
 }
 
-/**
- * Refuses a write that was held up, for example in the socket of a paused node, while its bucket was removed and
- * created again. It would put an old value into the new bucket.
- *
- * @throws KvError `starting-or-draining`, only because that code makes the client try another node
- */
-export function checkNotDelayed(
-  request: WriteOperation["request"],
-  { reusedNames }: Pick<ProtocolModules, "reusedNames">,
-): void {
-  if (!reusedNames.isDelayed(request)) return;
-  const detail = `this request may have been sent before the bucket '${request.bucket}' was created, and meant for a removed one; retry`;
-  const outcome = request.attempt === 1 ? "not-applied" : "unknown";
-  throw new KvError("starting-or-draining", detail, { reason: "paused", outcome });
-}
-
 const PLAIN = { action: "write", condition: undefined, context: undefined } as const;
 
-/**
- * Fills in a write's defaults and its write id: the first step of `write` in every mode.
- *
- * @throws KvError as {@link checkNotDelayed}
- */
+/** Fills in a write's defaults and its write id: the first step of `write` in every mode. */
 export function writePlanOf(
   { request, content, target, w, deadline }: WriteOperation,
-  modules: Pick<ProtocolModules, "clock" | "generateWriteId" | "reusedNames">,
+  modules: Pick<ProtocolModules, "clock" | "generateWriteId">,
   { action, condition, context }: Pick<ForwardPlan, "action" | "condition" | "context"> = PLAIN,
 ): ForwardPlan {
   const { ttlSeconds, keepTtl, isPermanent, attempt, update } = request;
-  checkNotDelayed(request, modules);
   const { properties, key, preferenceList, extra, replicas } = target;
   const writeId = request.writeId ?? modules.generateWriteId();
   // `sentAfter` is a lower bound on when the client sent this attempt; a request without one is being sent right now.

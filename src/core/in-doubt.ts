@@ -1,4 +1,4 @@
-import { KvError } from "./errors.ts";
+import { KvError, type Outcome } from "./errors.ts";
 
 /**
  * Sets the outcome of a retried write's error to `unknown`: however this attempt failed, an earlier one may have been
@@ -14,4 +14,14 @@ export function inDoubt<T>(error: T): T | KvError {
     { ...error.data, outcome: "unknown" },
     { cause: error },
   );
+}
+
+/** The outcome of an attempt that has done nothing. Only a first attempt can be `not-applied`. */
+export function refusedOutcome(attempt = 1): Outcome {
+  return attempt === 1 ? "not-applied" : "unknown";
+}
+
+/** The error of one attempt, with the outcome of the whole write. */
+export function forAttempt<T>(error: T, attempt: number | undefined): T | KvError {
+  return refusedOutcome(attempt) === "unknown" ? inDoubt(error) : error;
 }

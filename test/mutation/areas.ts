@@ -64,6 +64,7 @@ export const AREAS: readonly Area[] = [
     sources: [
       "coordinator/admission/batch-pacer.ts",
       "coordinator/admission/bucket-quota.ts",
+      "coordinator/admission/budgets.ts",
       "coordinator/admission/quotas.ts",
       "core/access/rate-limit.ts",
       "core/limits/tenant-shares.ts",

@@ -1,4 +1,4 @@
-import { KvError, type Outcome } from "../../core/errors.ts";
+import { KvError } from "../../core/errors.ts";
 import type { ByteBudget } from "../../core/limits/byte-budget.ts";
 import type { BaseModules } from "../../ports/base-modules.ts";
 import { waitInQueue, type Instant } from "../../ports/clock.ts";
@@ -21,15 +21,13 @@ export interface Claim {
   readonly size: number;
   /** When the request stops waiting. All of its claims have the same. */
   readonly until: Instant;
-  /** The outcome to report if this attempt is rejected: `unknown` if an earlier one may have been applied. */
-  readonly refused: Outcome;
   /** Whose share of the budget and of the queue the work counts against. */
   readonly user?: Tenant;
   /** Counts the operations of a rejected claim as failed. */
-  readonly onRejected?: (error: KvError) => void;
+  readonly onRejected?: ((error: KvError) => void) | undefined;
 }
 
-/** An admission queue that starts work as soon as the budget has capacity for it. It is fair between users. */
+/** An admission queue that grants a claim as soon as the budget has capacity for it. It is fair between users. */
 export class AdmissionQueue {
   readonly #options: AdmissionQueueOptions;
   readonly #modules: BaseModules;
@@ -43,15 +41,11 @@ export class AdmissionQueue {
     this.#modules = modules;
   }
 
-  /** @throws KvError `overloaded` if the queue is full or the wait times out */
-  async run<T>(claim: Claim, work: () => Promise<T>): Promise<T> {
+  /** @returns a promise only if it must wait @throws KvError `overloaded` if the queue is full or the wait times out */
+  acquire(claim: Claim): Disposable | Promise<Disposable> {
     const { size, user } = claim;
-    if (!this.#budget.enter(size, user)) await this.#waitForCapacity(claim);
-    try {
-      return await work();
-    } finally {
-      this.#budget.leave(size, user);
-    }
+    const held = { [Symbol.dispose]: () => this.#budget.leave(size, user) };
+    return this.#budget.enter(size, user) ? held : this.#waitForCapacity(claim).then(() => held);
   }
 
   async #waitForCapacity(claim: Claim): Promise<void> {
@@ -77,10 +71,9 @@ export class AdmissionQueue {
       );
   }
 
-  #refusal({ refused: outcome, onRejected }: Claim, detail: string): KvError {
+  #refusal({ onRejected }: Claim, detail: string): KvError {
     this.#modules.telemetry.metrics.refused.with(this.#options.bound).add();
-    const retryAfterMs = OVERLOAD_RETRY_AFTER_MS;
-    const error = new KvError("overloaded", detail, { outcome, retryAfterMs });
+    const error = new KvError("overloaded", detail, { retryAfterMs: OVERLOAD_RETRY_AFTER_MS });
     onRejected?.(error);
     return error;
   }

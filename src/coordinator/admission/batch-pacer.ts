@@ -39,14 +39,10 @@ export class BatchPacer {
     this.#activeAt.set(user, at);
   }
 
-  /** Counts a batch's items as the user's load until `work` ends. */
-  async track<T>(user: string, items: number, work: () => Promise<T>): Promise<T> {
+  /** Counts a batch's items as the user's load. */
+  track(user: string, items: number): Disposable {
     this.#items.add(user, items);
-    try {
-      return await work();
-    } finally {
-      this.#items.add(user, -items);
-    }
+    return { [Symbol.dispose]: () => this.#items.add(user, -items) };
   }
 
   /** Whether this user is heavy, and a light one is active. */

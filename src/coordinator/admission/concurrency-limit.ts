@@ -24,23 +24,19 @@ export class ConcurrencyLimit {
   }
 
   /** @throws KvError `overloaded` if the limit is reached */
-  async run<T>(user: Tenant, work: () => Promise<T>): Promise<T> {
+  acquire(user: Tenant): Disposable {
     const { bound, max, what } = this.#options;
     if (!this.#taken.admits(user, 1, max)) {
       this.#telemetry.metrics.refused.with(bound).add();
-      throw new KvError(
-        "overloaded",
-        `too many ${what} are in progress on this node (limit ${max}); retry later`,
-        {
-          retryAfterMs: OVERLOAD_RETRY_AFTER_MS,
-        },
-      );
+      const detail = `too many ${what} are in progress on this node (limit ${max}); retry later`;
+      throw new KvError("overloaded", detail, { retryAfterMs: OVERLOAD_RETRY_AFTER_MS });
     }
     this.#taken.add(user, 1);
-    try {
-      return await work();
-    } finally {
-      this.#taken.add(user, -1);
-    }
+    return { [Symbol.dispose]: () => this.#taken.add(user, -1) };
+  }
+
+  async run<T>(user: Tenant, work: () => Promise<T>): Promise<T> {
+    using _slot = this.acquire(user);
+    return await work();
   }
 }

@@ -15,9 +15,7 @@ import type { RunningOperations } from "./running-operations.ts";
 // 3. Register, so that a rebalance waits (`RunningOperations`). Replicas picked before an await must be picked again.
 // 4. After the work, recheck the lease (`checkLease`), and that no rebalance has overtaken the operation.
 //
-// `runGuarded` takes all four. A client's operation takes the first two with `confirmConfig`, and `Admission` takes the
-// others for it. If the need for the lease depends on the request's quorum (`dependsOnConfig`), the operation calls the
-// two `ConfigWaits` itself and looks up its bucket in between. That also saves the usual request a promise.
+// `Admission.run` takes all four for a client's operation, and `runGuarded` for a mirror's.
 
 export interface ConfigWaits {
   /**
@@ -38,11 +36,7 @@ export interface ConfigWaits {
    * @returns undefined if the lease is valid
    * @throws KvError `starting-or-draining` with this outcome if the lease is not renewed by `until`
    */
-  readonly awaitLease: (
-    outcome: Outcome,
-    until: Instant,
-    request?: AdmissionRequest,
-  ) => Promise<void> | undefined;
+  readonly awaitLease: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
 }
 
 /** Identifies a request before its bucket has been looked up. */
@@ -66,7 +60,6 @@ interface Guarded {
   /** What the guard's errors report. */
   readonly outcome: Outcome;
   readonly until: Instant;
-  readonly request?: AdmissionRequest;
 }
 
 /** All four steps. With `workMs`, the work and the recheck have a timeout of their own instead of `until`. */
@@ -98,39 +91,26 @@ export async function runGuarded<T>(
  *     while ((route = routeOrWait(guarded, modules, pick)) instanceof Promise) await route;
  */
 export function routeOrWait<R extends { readonly needsLease: boolean }>(
-  { outcome, until }: Guarded,
+  { outcome, until, requests }: Guarded & { readonly requests?: readonly AdmissionRequest[] },
   { awaitLease, caughtUp, clusterConfig }: ConfigWaits & Pick<LeaseModules, "clusterConfig">,
   pick: (config: ClusterConfig) => R,
 ): R | Promise<void> {
-  const configWait = caughtUp(outcome, until);
-  if (configWait !== undefined) return configWait;
+  for (const request of requests ?? [undefined]) {
+    const configWait = caughtUp(outcome, until, request);
+    if (configWait !== undefined) return configWait;
+  }
   const route = pick(clusterConfig());
   return (route.needsLease ? awaitLease(outcome, until) : undefined) ?? route;
 }
 
-/** Steps 1 and 2. */
+/** Steps 1 and 2 for an operation that always needs the lease. */
 export async function confirmConfig(
-  { outcome, until, request }: Guarded,
+  { outcome, until }: Guarded,
   waits: ConfigWaits,
 ): Promise<void> {
-  await waits.caughtUp(outcome, until, request);
-  const leaseWait = waits.awaitLease(outcome, until, request);
+  await waits.caughtUp(outcome, until);
+  const leaseWait = waits.awaitLease(outcome, until);
   if (leaseWait !== undefined) await leaseWait;
-}
-
-/** Steps 1 and 2 for an operation that cannot wait: whether both pass at once. */
-export function isConfigConfirmed(
-  request: AdmissionRequest & { readonly needsLease: boolean },
-  until: Instant,
-  waits: ConfigWaits,
-): boolean {
-  const wait =
-    waits.caughtUp("not-applied", until, request) ??
-    (request.needsLease ? waits.awaitLease("not-applied", until) : undefined);
-  wait?.catch(() => {
-    // Whatever runs in the operation's place meets the same failure, and reports it with its own outcome.
-  });
-  return wait === undefined;
 }
 
 /**

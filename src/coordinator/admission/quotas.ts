@@ -1,7 +1,6 @@
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import { hasCode, KvError } from "../../core/errors.ts";
+import { hasCode, KvError, type Outcome } from "../../core/errors.ts";
 import type { BucketName } from "../../core/ids.ts";
-import { inDoubt } from "../../core/in-doubt.ts";
 import { isWritable } from "../../core/mirror/mirror.ts";
 import { SHORT_LEASE_MS_MAX } from "../../core/version/strong/lease.ts";
 import { leaseAllowanceOf, type BucketSize, type QuotaPart } from "../../core/usage/quota.ts";
@@ -12,15 +11,7 @@ import {
 } from "../../core/usage/reserve-writes.ts";
 import type { ClusterModules } from "../../ports/base-modules.ts";
 import type { Instant } from "../../ports/clock.ts";
-import type {
-  BatchItem,
-  BatchRequest,
-  BatchResult,
-  Operations,
-  WriteRequest,
-  ReadResult,
-} from "../../ports/operations.ts";
-import type { Admission } from "./admission.ts";
+import type { Operations, WriteRequest, ReadResult } from "../../ports/operations.ts";
 import { BucketQuota } from "./bucket-quota.ts";
 import { ConcurrencyLimit, OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
 import type { Tenant } from "../../core/limits/tenant-shares.ts";
@@ -32,15 +23,12 @@ const READS_MAX = 8;
 /** The longest text of a counter: a sign and the 16 digits of a safe integer. */
 const COUNTER_BYTES = 17;
 
-export interface QuotasModules extends ClusterModules {
-  readonly admission: Pick<Admission, "deadlineOf">;
+export interface QuotasModules extends ClusterModules, Pick<Operations, "read"> {
   /** Queries the members for a bucket's size. Never rejects. */
   readonly measureBucket: (bucket: BucketName, part: QuotaPart) => Promise<BucketSize>;
 }
 
-type Modules = QuotasModules & Pick<Operations, "read">;
-
-type CheckedWrite = Omit<WriteRequest, "timeoutMs">;
+export type CheckedWrite = Omit<WriteRequest, "timeoutMs">;
 
 /**
  * - `admitted`: the write runs as it is.
@@ -50,8 +38,7 @@ type CheckedWrite = Omit<WriteRequest, "timeoutMs">;
  */
 type Verdict = "admitted" | "unless-growing" | "full" | KvError;
 
-/** Has no entry for an item to which no quota applies. */
-type Verdicts = ReadonlyMap<BatchItem | CheckedWrite, Verdict | undefined>;
+type Verdicts = ReadonlyMap<CheckedWrite, Verdict | undefined>;
 
 interface Check {
   readonly user: Tenant;
@@ -60,10 +47,10 @@ interface Check {
   readonly reserved: (readonly [quota: BucketQuota, bytes: number])[];
 }
 
-/** One write's part of its bucket's quota, from {@link Quotas.acquire} until {@link Quotas.release}. */
-interface QuotaReservation extends Pick<Check, "reserved"> {
-  /** The write to run: it has what is left of the client's timeout, and in a full bucket possibly `mustNotGrow`. */
-  readonly request: WriteRequest;
+/** The bytes that the writes of one request have reserved. */
+interface QuotaReservation<W> extends Disposable {
+  /** For each write: the write to run, which in a full bucket may have `mustNotGrow`, or else why it must not run. */
+  readonly writes: readonly (W | KvError)[];
 }
 
 /**
@@ -72,12 +59,10 @@ interface QuotaReservation extends Pick<Check, "reserved"> {
  * A write reserves its bytes in the bucket's `BucketQuota`, and may have to wait there for a new measurement of the
  * bucket's size. A full bucket still accepts writes that do not enlarge their key, and leases: small conditional writes
  * with a TTL, such as locks, which a consumer may need before it can delete. Leases have a small extra quota.
- *
- * This check comes before the node's shared queues, so that its waits hold up no other bucket.
  */
 export class Quotas {
   readonly #processes: number;
-  readonly #modules: Modules;
+  readonly #modules: QuotasModules;
   readonly #waiting: ConcurrencyLimit;
   readonly #quotas: Record<QuotaPart, Map<BucketName, BucketQuota>> = {
     all: new Map(),
@@ -85,7 +70,7 @@ export class Quotas {
   };
 
   /** @param processes how many processes of this node coordinate writes, and so share its part of a quota */
-  constructor(processes: number, modules: Modules) {
+  constructor(processes: number, modules: QuotasModules) {
     this.#processes = processes;
     this.#modules = modules;
     const about = { bound: "quotaWaitsMax", max: WAITING_MAX, what: "quota checks" };
@@ -93,142 +78,58 @@ export class Quotas {
   }
 
   /** Whether the write's bucket has a quota, and the write could add bytes to it. */
-  appliesTo(write: WriteRequest): boolean {
+  appliesTo(write: CheckedWrite): boolean {
     return this.#growthBytesMax(write) > 0;
   }
 
-  /** Reserves the bytes of a single write until {@link release}. @throws KvError `quota-exceeded`, `overloaded` */
-  async acquire(write: WriteRequest): Promise<QuotaReservation> {
-    const check = this.#begin(write.user, write.timeoutMs);
+  /**
+   * @param isAtomic the writes apply together or not at all, so one rejection fails them all
+   * @throws KvError `quota-exceeded`, `overloaded`; only if `isAtomic`
+   */
+  async acquire<W extends CheckedWrite>(
+    writes: readonly W[],
+    { isAtomic, until, user }: Omit<Check, "reserved"> & { readonly isAtomic: boolean },
+  ): Promise<QuotaReservation<W>> {
+    const check: Check = { user, until, reserved: [] };
+    const release = (): void => {
+      for (const [quota, bytes] of check.reserved) quota.leave(bytes);
+    };
     try {
-      const [verdict = "full"] = await this.#admit(write.bucket, [write], check);
-      if (isRejection(verdict)) throw this.#rejection(verdict, write);
-      const request = { ...write, timeoutMs: this.#timeoutLeftMs(write.timeoutMs, check.until) };
-      if (verdict === "unless-growing") request.mustNotGrow = true;
-      return { request, reserved: check.reserved };
+      const verdicts = await this.#admitAll(writes, check);
+      const balanced = isAtomic ? balancedBuckets(writes, verdicts) : undefined;
+      const admitted = writes.map((write) => {
+        const verdict = balanced?.has(write.bucket) ? "unless-growing" : verdicts.get(write);
+        if (verdict === undefined || verdict === "admitted") return write;
+        if (verdict === "unless-growing") return { ...write, mustNotGrow: true };
+        const error = verdict === "full" ? this.#exceeded(write.bucket) : verdict;
+        if (isAtomic) throw error;
+        return error;
+      });
+      return { writes: admitted, [Symbol.dispose]: release };
     } catch (error) {
-      this.release(check);
+      release();
       throw error;
     }
   }
 
-  release({ reserved }: Pick<Check, "reserved">): void {
-    for (const [quota, bytes] of reserved) quota.leave(bytes);
-  }
-
-  /** The error for the client. If a sequencer rejected the write for growing its key, this adds the bucket's sizes. */
-  errorOf({ request }: QuotaReservation, error: unknown): unknown {
-    const wouldGrow = request.mustNotGrow === true && hasCode(error, "quota-exceeded");
-    return wouldGrow ? this.#rejection("full", request) : error;
-  }
-
-  /** Calls `run` with the items that no quota rejects. */
-  async batch(
-    request: BatchRequest,
-    run: (request: BatchRequest) => Promise<readonly BatchResult[]>,
-  ): Promise<readonly BatchResult[]> {
-    const { items, timeoutMs } = request;
-    const byBucket = this.#limitedWrites(items);
-    if (byBucket.size === 0) return run(request);
-    const check = this.#begin(items[0]?.user, timeoutMs);
-    try {
-      const verdicts = await this.#admitAll(byBucket, check);
-      const admitted = items.flatMap((item) => {
-        const verdict = verdicts.get(item) ?? "admitted";
-        if (verdict === "unless-growing") return [{ ...item, mustNotGrow: true }];
-        return verdict === "admitted" ? [item] : [];
-      });
-      const results =
-        admitted.length === 0
-          ? []
-          : await run({
-              ...request,
-              items: admitted,
-              timeoutMs: this.#timeoutLeftMs(timeoutMs, check.until),
-            });
-      return this.#withRejections(items, verdicts, results);
-    } finally {
-      this.release(check);
+  /** If a sequencer has rejected one of these writes for growing its key, this adds the bucket's sizes to the error. */
+  withSizes<E>(error: E, writes: readonly (CheckedWrite | KvError)[]): E | KvError {
+    if (!hasCode(error, "quota-exceeded")) return error;
+    for (const write of writes) {
+      if (write instanceof KvError || write.mustNotGrow !== true) continue;
+      const { bucket = write.bucket } = error.data;
+      if (bucket === write.bucket) return this.#exceeded(write.bucket, error.outcome);
     }
+    return error;
   }
 
-  /** The results of all items, in order. `admittedResults` has entries only for those that no quota has rejected. */
-  #withRejections(
-    items: readonly BatchItem[],
-    verdicts: Verdicts,
-    admittedResults: readonly BatchResult[],
-  ): readonly BatchResult[] {
-    const unused = admittedResults.values();
-    const results: BatchResult[] = [];
-    for (const item of items) {
-      const verdict = verdicts.get(item);
-      if (item.kind === "write" && isRejection(verdict)) {
-        results.push({ kind: "failed", error: this.#rejection(verdict, item) });
-        continue;
-      }
-      const result = unused.next().value;
-      const wouldGrow = result?.kind === "failed" && result.error.code === "quota-exceeded";
-      if (item.kind === "write" && wouldGrow) {
-        // The sequencer has rejected the write. This error adds the bucket's sizes.
-        results.push({ kind: "failed", error: this.#rejection("full", item) });
-      } else if (result !== undefined) {
-        results.push(result);
-      }
-    }
-    return results;
-  }
-
-  /**
-   * Calls `run` unless a quota rejects the writes. In a full bucket, one write may use the bytes that another frees.
-   * They all get `mustNotGrow` then, and the transaction checks their sum once it has locked the keys.
-   *
-   * @throws KvError `quota-exceeded`, `overloaded`
-   */
-  async transaction<T>(
-    writes: readonly WriteRequest[],
-    timeoutMs: number | undefined,
-    run: (writes: readonly WriteRequest[]) => Promise<T>,
-  ): Promise<T> {
-    if (writes.every((write) => this.#growthBytesMax(write) === 0)) return run(writes);
-    const items = writes.map((write) => ({ ...write, kind: "write" }) as const);
-    const byBucket = this.#limitedWrites(items);
-    const check = this.#begin(items[0]?.user, timeoutMs);
-    try {
-      const verdicts = await this.#admitAll(byBucket, check);
-      const full = new Set(
-        items.filter((item) => verdicts.get(item) === "full").map(({ bucket }) => bucket),
-      );
-      // A write with the verdict `full` enlarges its key, so only the others can free bytes.
-      const mayShrink = new Set(
-        items
-          .filter((item) => full.has(item.bucket) && verdicts.get(item) !== "full")
-          .map(({ bucket }) => bucket),
-      );
-      const admitted = items.map((item) => {
-        const verdict = mayShrink.has(item.bucket) ? "unless-growing" : verdicts.get(item);
-        if (isRejection(verdict)) throw this.#rejection(verdict, item);
-        return verdict === "unless-growing" ? { ...item, mustNotGrow: true } : item;
-      });
-      return await run(admitted).catch((error: unknown) => {
-        // An error whose outcome is unknown is kept: its replacement would claim that nothing was applied.
-        if (!hasCode(error, "quota-exceeded") || error.outcome !== "not-applied") throw error;
-        const limited = admitted.find(
-          ({ bucket, mustNotGrow }) => mustNotGrow && bucket === (error.data.bucket ?? bucket),
-        );
-        throw limited === undefined ? error : this.#rejection("full", limited);
-      });
-    } finally {
-      this.release(check);
-    }
-  }
-
-  async #admitAll(
-    byBucket: ReadonlyMap<BucketName, readonly CheckedWrite[]>,
-    check: Check,
-  ): Promise<Verdicts> {
+  /** @returns no verdict for a write to which no quota applies */
+  async #admitAll(all: readonly CheckedWrite[], check: Check): Promise<Verdicts> {
+    const limited = all.filter((write) => this.appliesTo(write));
     const verdicts = new Map<CheckedWrite, Verdict | undefined>();
     // In a fixed order, so that two requests cannot each hold reserved bytes that the other waits for.
-    for (const [bucket, writes] of [...byBucket].toSorted(([a], [b]) => (a < b ? -1 : 1))) {
+    for (const bucket of [...new Set(limited.map((write) => write.bucket))].toSorted()) {
+      const writes = limited.filter((write) => write.bucket === bucket);
       const found = await this.#admit(bucket, writes, check);
       for (const [at, write] of writes.entries()) verdicts.set(write, found[at]);
     }
@@ -319,18 +220,6 @@ export class Quotas {
     }
   }
 
-  /** The writes that could add bytes to a bucket with a quota, by bucket. */
-  #limitedWrites(items: readonly BatchItem[]): ReadonlyMap<BucketName, readonly CheckedWrite[]> {
-    const byBucket = new Map<BucketName, CheckedWrite[]>();
-    for (const item of items) {
-      if (item.kind === "read" || this.#growthBytesMax(item) === 0) continue;
-      const writes = byBucket.get(item.bucket) ?? [];
-      writes.push(item);
-      byBucket.set(item.bucket, writes);
-    }
-    return byBucket;
-  }
-
   /** The most that a write can add to its bucket; 0 if no quota applies to it. */
   #growthBytesMax({ bucket, content, key, ttlSeconds, update }: CheckedWrite): number {
     if (this.#quotaOf(bucket) === undefined) return 0;
@@ -404,13 +293,7 @@ export class Quotas {
     return new KvError("overloaded", detail, { retryAfterMs: OVERLOAD_RETRY_AFTER_MS });
   }
 
-  #rejection(verdict: "full" | KvError, write: Pick<WriteRequest, "attempt" | "bucket">): KvError {
-    const error = verdict === "full" ? this.#exceeded(write.bucket) : verdict;
-    // An earlier attempt of a retried write may have been applied, so its outcome is reported as unknown.
-    return write.attempt > 1 ? inDoubt(error) : error;
-  }
-
-  #exceeded(bucket: BucketName): KvError {
+  #exceeded(bucket: BucketName, outcome: Outcome = "not-applied"): KvError {
     this.#modules.telemetry.metrics.quotaRejections.with().add();
     const quotaBytes = this.#quotaOf(bucket) ?? 0;
     const usedBytes = this.#quotas.all.get(bucket)?.usedBytes ?? 0;
@@ -420,22 +303,20 @@ export class Quotas {
         ? `; its leases have also used up their allowance of ${allowance} bytes`
         : "";
     const detail = `bucket '${bucket}' stores about ${usedBytes} bytes, and its quota is ${quotaBytes}${leases}; delete keys or raise quotaBytes`;
-    return new KvError("quota-exceeded", detail);
-  }
-
-  #begin(user: Tenant, timeoutMs: number | undefined): Check {
-    const { admission, clock } = this.#modules;
-    return { user, until: admission.deadlineOf(clock.now(), timeoutMs), reserved: [] };
-  }
-
-  /** What is left of the client's timeout. If it gave none, the write gets the node's whole default timeout. */
-  #timeoutLeftMs(timeoutMs: number | undefined, until: Instant): number | undefined {
-    return timeoutMs === undefined ? undefined : Math.max(1, until - this.#modules.clock.now());
+    return new KvError("quota-exceeded", detail, { outcome });
   }
 }
 
-function isRejection(verdict: Verdict | undefined): verdict is "full" | KvError {
-  return verdict === "full" || verdict instanceof KvError;
+/**
+ * The full buckets in which one write of a transaction may use the bytes that another frees. All of its writes there get
+ * `mustNotGrow`, and the transaction checks their sum once it has locked the keys.
+ */
+function balancedBuckets(writes: readonly CheckedWrite[], verdicts: Verdicts): Set<BucketName> {
+  const isFull = (write: CheckedWrite): boolean => verdicts.get(write) === "full";
+  const full = new Set(writes.filter(isFull).map(({ bucket }) => bucket));
+  // A write with the verdict `full` enlarges its key, so only the others can free bytes.
+  const others = writes.filter((write) => full.has(write.bucket) && !isFull(write));
+  return new Set(others.map(({ bucket }) => bucket));
 }
 
 /**

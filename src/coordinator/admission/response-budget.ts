@@ -27,13 +27,9 @@ export class ResponseBudget {
   }
 
   /** @throws KvError `overloaded` if the queue is full or the wait times out */
-  run<T>(
-    { reads, ...claim }: Omit<Claim, "size"> & { readonly reads: number },
-    work: () => Promise<T>,
-  ): Promise<T> {
-    if (reads === 0) return work();
+  acquire(reads: number, claim: Omit<Claim, "size">): Disposable | Promise<Disposable> {
     const size = Math.min(RESPONSE_BYTES_MAX, Math.ceil(reads * this.#expectedBytes));
-    return this.#queue.run({ ...claim, size }, work);
+    return this.#queue.acquire({ ...claim, size });
   }
 
   /** Updates the estimate with the bytes that a batch read from one key. */

@@ -19,6 +19,11 @@ interface WriteBudgetOptions {
   readonly requestTimeoutMs: number;
 }
 
+interface WriteReservation extends Disposable {
+  /** For the writer to set. The budget grows only after a success. */
+  hasSucceeded: boolean;
+}
+
 /**
  * Limits the bytes of large values being written concurrently, so that each write finishes well before its deadline;
  * the rest are queued. The right limit depends on the disks and the load, so it adapts like TCP's congestion window: it
@@ -44,24 +49,18 @@ export class WriteBudget {
     return bytes > SMALL_BYTES_MAX;
   }
 
-  /**
-   * Reserves the claim's bytes while `write` runs.
-   *
-   * @throws KvError `overloaded` if the queue is full or the wait times out
-   */
-  run<T>(claim: Claim, write: () => Promise<T>): Promise<T> {
-    if (!this.appliesTo(claim.size)) return write();
-    return this.#queue.run(claim, async () => {
-      const begunAt = this.#clock.now();
-      let hasSucceeded = false;
-      try {
-        const written = await write();
-        hasSucceeded = true;
-        return written;
-      } finally {
-        this.#adapt(claim.size, { begunAt, hasSucceeded });
-      }
-    });
+  /** @throws KvError `overloaded` if the queue is full or the wait times out */
+  async acquire(claim: Claim): Promise<WriteReservation> {
+    const bytes = await this.#queue.acquire(claim);
+    const begunAt = this.#clock.now();
+    const reservation = {
+      hasSucceeded: false,
+      [Symbol.dispose]: (): void => {
+        this.#adapt(claim.size, { begunAt, hasSucceeded: reservation.hasSucceeded });
+        bytes[Symbol.dispose]();
+      },
+    };
+    return reservation;
   }
 
   /** Halves the budget after a slow write, and grows it after a fast one. */

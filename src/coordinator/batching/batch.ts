@@ -1,15 +1,16 @@
 import type { Mode } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
-import { inDoubt } from "../../core/in-doubt.ts";
+import { forAttempt } from "../../core/in-doubt.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
 import type { BatchItem, BatchResult, Operations, ReadResult } from "../../ports/operations.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { checkNotAbandoned } from "../admission/abandoned-writes.ts";
-import type { Admission, AdmissionModules, AdmittedKeys } from "../admission/admission.ts";
+import type { Admission } from "../admission/admission.ts";
 import type { AdmissionQueue } from "../admission/admission-queue.ts";
-import { isConfigConfirmed } from "../admission/config-guard.ts";
-import { RESPONSE_BYTES_MAX, type ResponseBudget } from "../admission/response-budget.ts";
+import type { Budgets } from "../admission/budgets.ts";
+import type { Admitted, KeyGroup } from "../admission/operation.ts";
+import { RESPONSE_BYTES_MAX } from "../admission/response-budget.ts";
 import type { Deadline } from "../engine/deadline.ts";
 import { measureRead, measureWrite } from "../measure.ts";
 import type { ProtocolModules } from "../protocol.ts";
@@ -23,20 +24,23 @@ import { planBatch, type Group, type Indexed, type ReadItem, type RoutedItem } f
  */
 const LARGE_READS_MAX = 16;
 
-export interface BatchModules extends ProtocolModules, AdmissionModules {
+export interface BatchModules extends ProtocolModules {
   readonly admission: Admission;
-  /** These writes bypass the write budget, because the batch has already reserved it for all of them. */
+  /** These writes bypass `budgets`, which the batch has passed for all of them. */
   readonly operations: Pick<Operations, "read" | "write">;
-  readonly responseBudget: Pick<ResponseBudget, "observe">;
+  readonly budgets: Budgets;
   /** Limits the reads that all batches together run as single operations. */
   readonly singleReads: AdmissionQueue;
 }
 
 interface RunningGroup {
-  readonly keys: AdmittedKeys;
+  readonly keys: KeyGroup;
   /** The indexes of the reads that have found a large value, and continue as single operations. */
   readonly dropped: Set<number>;
 }
+
+/** The configuration has changed while a group waited for admission, so its items may no longer belong together. */
+class OutdatedPlan extends Error {}
 
 /**
  * Runs the items of one admitted batch concurrently. Each is the same operation as a single request, and the engine
@@ -47,7 +51,7 @@ interface RunningGroup {
 export class Batch {
   /** In the order of the items; complete once `run` has been called for all of them and has returned. */
   readonly results: BatchResult[] = [];
-  readonly #deadline: Instant;
+  readonly deadline: Instant;
   readonly #modules: BatchModules;
   /** By the index of their item. */
   readonly #singles = new Map<number, Promise<void>>();
@@ -56,14 +60,15 @@ export class Batch {
   #responseBytes = 0;
 
   constructor(deadline: Instant, modules: BatchModules) {
-    this.#deadline = deadline;
+    this.deadline = deadline;
     this.#modules = modules;
   }
 
   /** May be called several times, also concurrently, with disjoint slices of the batch. */
   async run(items: readonly Indexed[]): Promise<void> {
-    const { groups, singles } = planBatch(items, this.#modules.clusterConfig());
-    const running = groups.map((group) => this.#runGroup(group));
+    const config = this.#modules.clusterConfig();
+    const { groups, singles } = planBatch(items, config);
+    const running = groups.map((group) => this.#runGroup(group, config));
     this.#startUngrouped(singles);
     for (const group of running) await group;
     // The groups are awaited first, because a running group can still add to `#singles`.
@@ -71,53 +76,46 @@ export class Batch {
   }
 
   get isLate(): boolean {
-    return this.#modules.clock.now() >= this.#deadline;
+    return this.#modules.clock.now() >= this.deadline;
   }
 
-  /** Ends an item without running it. */
-  fail({ at, item }: Indexed, error: KvError): void {
-    this.results[at] = { kind: "failed", error: withOutcome(item, error) };
+  /** Ends an item. @returns the error that its client gets */
+  fail({ at, item }: Indexed, cause: KvError): KvError {
+    const { quotas } = this.#modules.budgets;
+    const error =
+      item.kind === "read" ? cause : forAttempt(quotas.withSizes(cause, [item]), item.attempt);
+    this.results[at] = { kind: "failed", error };
+    return error;
   }
 
-  /**
-   * Admits the group as one operation. Nothing is awaited between planning and admission, so the group's replicas are
-   * those of the current configuration. Never rejects.
-   */
-  async #runGroup({ items, needsLease, op }: Group): Promise<void> {
-    const { admission, clock, telemetry } = this.#modules;
+  /** Admits the group as one operation. Never rejects. */
+  async #runGroup({ items, needsLease, op }: Group, planned: ClusterConfig): Promise<void> {
+    const { admission, telemetry } = this.#modules;
     const [{ item: request, target }] = items;
-    // A group cannot wait before it starts, but single operations can.
-    const wanted = { op, bucket: request.bucket, needsLease };
-    if (!isConfigConfirmed(wanted, this.#deadline, this.#modules))
-      return this.#startUngrouped(items);
     const { mode } = target.properties;
-    const keys: AdmittedKeys = { count: items.length, errors: [] };
+    const keys: KeyGroup = { count: items.length, errors: [] };
     const dropped = new Set<number>();
     const group = { keys, dropped };
-    const runItems = (deadline: Deadline): Promise<unknown> => {
-      deadline.batch = this;
-      return Promise.all(items.map((item) => this.#runItem(item, deadline, group)));
+    const route = (config: ClusterConfig) => {
+      if (config !== planned) throw new OutdatedPlan();
+      return { mode, needsLease, keys: items };
     };
-    const begun = clock.now();
-    const timeoutMs = Math.max(1, this.#deadline - begun);
-    // The outcome to report if admission refuses the group.
-    const refused = "not-applied";
+    const operation = {
+      op,
+      access: request.kind,
+      request,
+      timeoutMs: this.#leftMs,
+      group: keys,
+      route,
+    };
     let failure: KvError | undefined;
     try {
-      if (request.kind === "write") checkNotAbandoned({ arrival: request.arrival });
-      const facts = {
-        op,
-        mode,
-        key: undefined,
-        keys,
-        request,
-        timeoutMs,
-        begun,
-        refused,
-        needsLease,
-      } as const;
-      await admission.run(facts, runItems);
+      await admission.run(operation, (admitted, deadline) => {
+        deadline.batch = this;
+        return Promise.all(admitted.keys.map((item) => this.#runItem(item, deadline, group)));
+      });
     } catch (error) {
+      if (error instanceof OutdatedPlan) return this.#startUngrouped(items);
       failure = asKvError(error, request, telemetry);
     }
     telemetry.metrics.batchItems.with("grouped").add(keys.count);
@@ -125,7 +123,11 @@ export class Batch {
     for (const item of items) if (!dropped.has(item.at)) this.#finishGrouped(item, mode, failure);
   }
 
-  async #runItem(routed: RoutedItem, deadline: Deadline, group: RunningGroup): Promise<void> {
+  async #runItem(
+    routed: Admitted<RoutedItem>,
+    deadline: Deadline,
+    group: RunningGroup,
+  ): Promise<void> {
     const { at, item, quorum, target } = routed;
     const protocol = PROTOCOLS[target.properties.mode];
     try {
@@ -146,12 +148,10 @@ export class Batch {
     if (cause instanceof LargeRecord) {
       group.dropped.add(at);
       // This decrements `keys.count`, which is therefore the number of keys still in the group.
-      admission.releaseKey(group.keys);
+      admission.inflight.releaseKey(group.keys);
       this.#singles.set(at, this.#runSingle({ at, item }));
     } else {
-      const error = withOutcome(item, asKvError(cause, item, telemetry));
-      this.results[at] = { kind: "failed", error };
-      group.keys.errors.push(error);
+      group.keys.errors.push(this.fail({ at, item }, asKvError(cause, item, telemetry)));
     }
   }
 
@@ -166,7 +166,7 @@ export class Batch {
     const result = this.results[at];
     if (result?.kind === "failed") return;
     if (groupFailure !== undefined) {
-      this.results[at] = { kind: "failed", error: withOutcome(item, groupFailure) };
+      this.fail({ at, item }, groupFailure);
     } else if (result?.kind === "read") {
       measureRead(mode, result.result, metrics);
       this.#countResponse(result.result);
@@ -189,7 +189,7 @@ export class Batch {
         this.results[at] = { kind: "read", result };
       }
     } catch (error) {
-      this.results[at] = { kind: "failed", error: asKvError(error, item, telemetry) };
+      this.fail({ at, item }, asKvError(error, item, telemetry));
     }
   }
 
@@ -204,43 +204,33 @@ export class Batch {
     }
   }
 
-  #read(item: ReadItem): Promise<ReadResult> {
+  async #read(item: ReadItem): Promise<ReadResult> {
     const { admission, operations, singleReads, telemetry } = this.#modules;
-    const waits = {
-      size: 1,
-      until: this.#deadline,
-      refused: "not-applied",
-      user: item.user,
-      onRejected: (error: unknown) =>
-        admission.countRejected({ op: "read", bucket: item.bucket }, error),
-    } as const;
-    return singleReads.run(waits, async () => {
-      if (this.#responseBytes >= RESPONSE_BYTES_MAX) {
-        telemetry.metrics.refused.with("batchAnswerBytesMax").add();
-        const detail = "earlier values filled the batch's response; read this key again";
-        throw new KvError("batch-too-large", detail);
-      }
-      const result = await operations.read({ timeoutMs: this.#leftMs, ...item });
-      this.#countResponse(result);
-      return result;
-    });
+    const { bucket, user } = item;
+    const onRejected = (error: KvError): void =>
+      admission.inflight.countRejected({ op: "read", bucket }, error);
+    const slot = singleReads.acquire({ size: 1, until: this.deadline, user, onRejected });
+    using _slot = slot instanceof Promise ? await slot : slot;
+    if (this.#responseBytes >= RESPONSE_BYTES_MAX) {
+      telemetry.metrics.refused.with("batchAnswerBytesMax").add();
+      const detail = "earlier values filled the batch's response; read this key again";
+      throw new KvError("batch-too-large", detail);
+    }
+    const result = await operations.read({ timeoutMs: this.#leftMs, ...item });
+    this.#countResponse(result);
+    return result;
   }
 
   #countResponse(result: ReadResult): void {
     const size = sizeOf(result);
-    this.#modules.responseBudget.observe(size);
+    this.#modules.budgets.responses.observe(size);
     this.#responseBytes += size;
   }
 
   /** At least 1 ms, so that a late item is rejected by the operation itself. */
   get #leftMs(): number {
-    return Math.max(1, this.#deadline - this.#modules.clock.now());
+    return Math.max(1, this.deadline - this.#modules.clock.now());
   }
-}
-
-/** An earlier attempt of a retry may have been applied, so `inDoubt` changes its outcome to `unknown`. */
-function withOutcome(item: BatchItem, error: KvError): KvError {
-  return item.kind === "write" && item.attempt > 1 ? inDoubt(error) : error;
 }
 
 /** Total bytes of the values in a read result. */

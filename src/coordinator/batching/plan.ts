@@ -25,10 +25,6 @@ export interface Group {
   readonly op: OperationLabel;
   /** In the order of the batch. */
   readonly items: [RoutedItem, ...RoutedItem[]];
-  /**
-   * Whether its quorums must overlap those of other operations. An outdated layout would break that, so the coordinator
-   * needs the configuration lease.
-   */
   readonly needsLease: boolean;
 }
 
@@ -49,7 +45,7 @@ export function planBatch(items: readonly Indexed[], config: ClusterConfig): Bat
       continue;
     }
     const { item, quorum, target } = routed;
-    const op = item.kind === "read" ? "read" : labelOfWrite(item.content, item.update);
+    const op = labelOf(item);
     const needsLease = dependsOnConfig(quorum, target.replicas);
     const group = groups.findLast(
       (it) =>
@@ -59,6 +55,10 @@ export function planBatch(items: readonly Indexed[], config: ClusterConfig): Bat
     else group.items.push(routed);
   }
   return { groups, singles };
+}
+
+export function labelOf(item: BatchItem): OperationLabel {
+  return item.kind === "read" ? "read" : labelOfWrite(item.content, item.update);
 }
 
 /** @returns undefined if the item cannot be in a group */
@@ -77,8 +77,8 @@ function route({ at, item }: Indexed, config: ClusterConfig): RoutedItem | undef
 }
 
 /**
- * A read in a session may fetch a large value, and a write that is too large or goes to a read-only mirror needs the
- * checks of a single write.
+ * A read in a session may fetch a large value. A write that is too large or goes to a read-only mirror is refused,
+ * which must not fail the others.
  */
 function canGroup(item: BatchItem, { properties, mirror }: Target): boolean {
   if (item.session !== undefined) return false;

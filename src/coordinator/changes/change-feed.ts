@@ -7,12 +7,13 @@ import {
 import { KvError } from "../../core/errors.ts";
 import { timestampOfMs } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
 import type { ClusterModules } from "../../ports/base-modules.ts";
 import type { Admission } from "../admission/admission.ts";
 import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
-import { confirmConfig } from "../admission/config-guard.ts";
+import type { Route } from "../admission/operation.ts";
 import type { ReadValuesModules } from "../batching/read-values.ts";
 import { propertiesOf } from "../target.ts";
 import { canContinueSnapshot, logEndCursor, snapshotCursor, snapshotPage } from "./snapshot.ts";
@@ -163,21 +164,19 @@ export class ChangeFeed {
   }
 
   /** Admits one page as a client operation. */
-  async #admitPage(
+  #admitPage(
     request: ChangesRequest,
     reading: Pick<ChangesPlan, "entriesMax" | "isShared">,
   ): Promise<BuiltPage> {
-    const { admission, clock, clusterConfig } = this.#modules;
+    const { admission, clusterConfig } = this.#modules;
     const { bucket, limit, timeoutMs, withValues } = request;
-    const begun = clock.now();
-    const until = admission.deadlineOf(begun, timeoutMs);
-    const wanted = { op: "changes", bucket } as const;
-    await confirmConfig({ outcome: "not-applied", until, request: wanted }, admission);
-    const { mode } = propertiesOf(clusterConfig(), bucket);
-    checkReadable(clusterConfig(), bucket);
-    const facts = { op: "changes", mode, key: undefined, needsLease: true } as const;
-    const requested = { ...facts, request, timeoutMs, begun, refused: "not-applied" } as const;
-    return admission.run(requested, async (deadline) => {
+    const route = (config: ClusterConfig): Route => {
+      const { mode } = propertiesOf(config, bucket);
+      checkReadable(config, bucket);
+      return { mode, needsLease: true, keys: [] };
+    };
+    const operation = { op: "changes", access: "read", request, timeoutMs, route } as const;
+    return admission.run(operation, async (_, deadline) => {
       const feed = { bucket, prefix: request.prefix };
       const addValues: ChangesPlan["addValues"] = async (changes) =>
         withValues ? this.#values.add(changes, request, admission.timeoutMs(timeoutMs)) : changes;

@@ -23,7 +23,7 @@ export interface PageQueueOptions {
 }
 
 interface PageQueueModules {
-  readonly admission: Pick<Admission, "inFlight" | "timeoutMs">;
+  readonly admission: Pick<Admission, "inflight" | "timeoutMs">;
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
   /** @param isShared subscribers with later cursors will take their parts of the page */
@@ -143,7 +143,7 @@ export class PageQueue {
     });
     const tookMs = await Promise.race([page, overdue.promise]);
     // Leaves the node to the operations in flight, for as long as the page took. An overdue page has done so: it waited.
-    if (tookMs !== undefined && tookMs > 0 && admission.inFlight > 0)
+    if (tookMs !== undefined && tookMs > 0 && admission.inflight.count > 0)
       await sleep(clock, Math.min(tookMs, pauseMsMax));
     this.#turns.leave(1, user);
   }

@@ -11,10 +11,10 @@ import { ListedSizes } from "../../core/listing/listed-metadata.ts";
 import { partitionOfPartitionKey } from "../../core/record-key.ts";
 import type { SessionTokens } from "../../core/session/session-tokens.ts";
 import type { RecordView } from "../../core/version/view.ts";
-import type { Instant } from "../../ports/clock.ts";
 import type { ListRequest, ListResult, QuorumFacts, ReadResult } from "../../ports/operations.ts";
 import type { Admission } from "../admission/admission.ts";
 import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
+import type { Route } from "../admission/operation.ts";
 import type { Deadline } from "../engine/deadline.ts";
 import { dependsOnConfig, type ReplicaSet } from "../../core/layout/replica-set.ts";
 import { bucketFor, quorumOf } from "../target.ts";
@@ -43,15 +43,18 @@ interface ListingClass {
   readonly modules: ListModules;
 }
 
+interface ListRoute extends Route {
+  readonly buildPage: (deadline: Deadline) => Promise<Listed>;
+}
+
 export interface Listed extends ListResult {
   /** With `withValues`, for each key: its value if the replicas listed it, or undefined if it needs a quorum read. */
   readonly listedValues?: readonly (ReadResult | undefined)[] | undefined;
 }
 
 /**
- * The entry point for listing requests. It waits for the cluster configuration, turns the request and its cursor into a
- * key range, admits it, and has `list.ts` build the page. It keeps no state between pages: the client carries the
- * cursor.
+ * The entry point for listing requests. It turns the request and its cursor into a key range, admits it, and has
+ * `list.ts` build the page. It keeps no state between pages: the client carries the cursor.
  */
 export class Listings {
   readonly #modules: ListingsModules;
@@ -78,18 +81,15 @@ export class Listings {
   }
 
   list(request: ListRequest): Promise<Listed> {
-    return this.#list(request, this.#modules.clock.now());
+    const { timeoutMs } = request;
+    const route = (config: ClusterConfig): ListRoute => this.#routeOf(request, config);
+    const operation = { op: "list", access: "read", request, timeoutMs, route } as const;
+    return this.#modules.admission.run(operation, ({ buildPage }, deadline) => buildPage(deadline));
   }
 
-  /** Builds the page within the limit of its class, and the limit on all operations. */
-  async #list(request: ListRequest, begun: Instant): Promise<Listed> {
-    const { admission, cursors, sessions } = this.#modules;
-    const until = admission.deadlineOf(begun, request.timeoutMs);
-    const waiter = { op: "list", bucket: request.bucket } as const;
-    const configWait = admission.caughtUp("not-applied", until, waiter);
-    if (configWait !== undefined) await configWait;
-    const { delimiter, limit, segment, timeoutMs } = request;
-    const config = this.#modules.clusterConfig();
+  #routeOf(request: ListRequest, config: ClusterConfig): ListRoute {
+    const { cursors, sessions } = this.#modules;
+    const { delimiter, limit, segment } = request;
     const { layout } = config;
     const properties = bucketFor(config, request);
     const range = this.#rangeOf(request, config);
@@ -110,17 +110,8 @@ export class Listings {
     const r = rOf(replicasOf(partition ?? 0));
     // R=2 of 3 overlaps W=2 only if this node's layout is current, which the lease proves. R=1 has no overlap to lose.
     const needsLease = dependsOnConfig(r, replicasOf(partition ?? 0));
-    const leaseWait = needsLease ? admission.awaitLease("not-applied", until, waiter) : undefined;
-    if (leaseWait !== undefined) {
-      await leaseWait;
-      // The configuration may have changed during the wait, so start again.
-      return this.#list(request, begun);
-    }
     // A session must check each value against what it has seen, which only a read does.
     const withValues = request.withValues === true && session === undefined;
-    const guarded = { version: config.version, needsLease };
-    const labels = { op: "list", mode: properties.mode, key: undefined, ...guarded } as const;
-    const operation = { ...labels, request, timeoutMs, begun, refused: "not-applied" } as const;
     const buildPage = async (deadline: Deadline): Promise<Listed> => {
       // A value that the session has seen expire must not reappear because a replica's clock is behind.
       const sessionClock = session?.state.clock ?? NO_TIMESTAMP;
@@ -150,7 +141,7 @@ export class Listings {
         listedValues: withValues ? views.map((view) => view && resultOf(view, quorum)) : undefined,
       };
     };
-    return concurrency.run(request.user, () => admission.run(operation, buildPage));
+    return { mode: properties.mode, needsLease, keys: [], limit: concurrency, buildPage };
   }
 
   /** @throws KvError `cursor-invalid` */

@@ -1,5 +1,5 @@
 import { END_OF_TIME, msOfTimestamp, timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
-import { inDoubt } from "../../core/in-doubt.ts";
+import { forAttempt } from "../../core/in-doubt.ts";
 import { mergeRecent, recentOf } from "../../core/version/recent-writes.ts";
 import { encodeRecord, type LwwRecord } from "../../core/version/lww/lww-record.ts";
 import type { QueryQuorum } from "../../core/quorum/query-quorum.ts";
@@ -89,7 +89,7 @@ function runAssignment<T>(
     const result = assign(timestamps);
     return result instanceof Promise ? awaitCeiling(plan, result) : result;
   } catch (error) {
-    throw withOutcome(plan, error);
+    throw forAttempt(error, plan.attempt);
   }
 }
 
@@ -97,13 +97,8 @@ async function awaitCeiling<T>(plan: WritePlan, assigned: Promise<T>): Promise<T
   try {
     return await awaitPersisted(plan, assigned, { phase: "lease", what: "its timestamp ceiling" });
   } catch (error) {
-    throw withOutcome(plan, error);
+    throw forAttempt(error, plan.attempt);
   }
-}
-
-/** An earlier attempt may have been applied, so a retry's error gets the outcome `unknown`. */
-function withOutcome({ attempt }: WritePlan, error: unknown): unknown {
-  return attempt === 1 ? error : inDoubt(error);
 }
 
 /**

@@ -68,7 +68,7 @@ interface AttemptOptions {
 }
 
 export interface AttemptModules extends StepModules {
-  readonly admission: Pick<Admission, "runInBackground">;
+  readonly admission: Pick<Admission, "inflight">;
 }
 
 /**
@@ -143,7 +143,7 @@ export class Attempt {
       // transaction.
       if (!this.mayHaveCommitted) await this.#release([...this.#possiblyLocked]);
       const preparing = this.#preparing;
-      if (preparing !== undefined) await admission.runInBackground(() => preparing);
+      if (preparing !== undefined) await admission.inflight.runInBackground(() => preparing);
     }
   }
 
@@ -378,7 +378,7 @@ export class Attempt {
   async #complete(record: CommitRecord): Promise<void> {
     const [plan, modules] = [this.#plan, this.#modules];
     await releaseCommitted(record, plan, modules);
-    await modules.admission.runInBackground(() =>
+    await modules.admission.inflight.runInBackground(() =>
       forgetCommit(this.#strategy.primary.key, record, plan, modules),
     );
   }

@@ -1,9 +1,9 @@
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { Rejection, StepResult } from "../../core/messages/transaction-step.ts";
-import type { RecordKey } from "../../core/record-key.ts";
 import type { Condition } from "../../core/version/strong/condition.ts";
 import type { Instant } from "../../ports/clock.ts";
+import type { AdmittedKey } from "../admission/operation.ts";
 import type { StepScope, StepWrite } from "../intents/steps.ts";
 
 // What each attempt of a transaction is given, and how it can end.
@@ -11,7 +11,7 @@ import type { StepScope, StepWrite } from "../intents/steps.ts";
 export interface Participant {
   /** Its position in the request. */
   readonly index: number;
-  readonly key: RecordKey;
+  readonly key: AdmittedKey;
   /** Its bucket's N. */
   readonly n: number;
   readonly preferenceList: readonly NodeId[];

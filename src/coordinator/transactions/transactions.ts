@@ -1,12 +1,12 @@
-import { VALUE_BYTES_MAX } from "../../core/buckets/bucket.ts";
+import { assert } from "../../core/assert.ts";
 import { compareBytes } from "../../core/encoding/bytes.ts";
 import { crc32OfText, hash32, mix32 } from "../../core/encoding/hash.ts";
-import { KvError, type Outcome } from "../../core/errors.ts";
-import type { BucketName, WriteId } from "../../core/ids.ts";
+import { KvError } from "../../core/errors.ts";
+import type { WriteId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isCanonicalId } from "../../core/attempts/derived-id.ts";
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
-import { checkWritable, isWritable } from "../../core/mirror/mirror.ts";
+import { isWritable } from "../../core/mirror/mirror.ts";
 import {
   keyTextOf,
   TRANSACTION_BYTES_MAX,
@@ -16,7 +16,6 @@ import { writeIdentity } from "../../core/version/write-identity.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type {
   AtomicReadRequest,
-  KeyAddress,
   ReadResult,
   Traced,
   TransactionOperation,
@@ -24,16 +23,14 @@ import type {
   TransactionResult,
   WriteRequest,
 } from "../../ports/operations.ts";
-import { checkNotAbandoned } from "../admission/abandoned-writes.ts";
 import { AdmissionQueue } from "../admission/admission-queue.ts";
 import type { Admission, AdmissionOptions } from "../admission/admission.ts";
-import { confirmConfig } from "../admission/config-guard.ts";
-import type { Quotas } from "../admission/quotas.ts";
-import type { WriteBudget } from "../admission/write-budget.ts";
+import type { Budgets } from "../admission/budgets.ts";
+import type { Admitted, Operation, Route, RoutedKey } from "../admission/operation.ts";
 import type { Batches } from "../batching/batches.ts";
-import { checkNotDelayed, type ProtocolModules } from "../protocol.ts";
+import type { ProtocolModules } from "../protocol.ts";
 import type { Deadline } from "../engine/deadline.ts";
-import { targetOf, type Target } from "../target.ts";
+import { targetOf } from "../target.ts";
 import type { Participant, TransactionPlan } from "./plan.ts";
 import { runTransaction, type RunModules } from "./run-transaction.ts";
 import { Strategies } from "./strategy.ts";
@@ -52,12 +49,18 @@ const LOCKING_SHARE = 0.75;
 interface TransactionsModules extends ProtocolModules {
   readonly admission: Admission;
   readonly batches: Pick<Batches, "run">;
-  readonly quotas: Pick<Quotas, "transaction">;
-  readonly writeBudget: WriteBudget;
+  readonly budgets: Budgets;
 }
 
 /** An operation with its position in the request, and its key's bucket and replicas. */
-type Placed<T> = T & { readonly index: number; readonly target: Target };
+interface Placed extends RoutedKey {
+  readonly index: number;
+  readonly condition: TransactionOperation["condition"];
+}
+
+interface TransactionRoute extends Route {
+  readonly keys: readonly Placed[];
+}
 
 /**
  * The coordinator's entry for transactions and atomic reads, which span several `strong` keys. It validates a request,
@@ -77,74 +80,41 @@ export class Transactions {
 
   /** Applies all of the request's writes if all of its checks hold, and otherwise none. */
   async transact(request: TransactionRequest): Promise<TransactionResult> {
-    const { admission, clock, clusterConfig, quotas, writeBudget } = this.#modules;
-    const { operations, user } = request;
-    // The outcome to report if the request is refused before it runs. A retry's earlier attempt may have committed.
-    const refused = request.attempt === 1 ? "not-applied" : "unknown";
+    const { admission, budgets, clock } = this.#modules;
+    const { attempt, operations, user } = request;
     const writeId = request.writeId ?? this.#modules.generateWriteId();
     // The earliest time at which the client can have sent this attempt, which bounds how long it has been delayed.
-    const sentAfter = request.sentAfter ?? clock.now();
+    const sent = { writeId, sentAfter: request.sentAfter ?? clock.now(), isRetry: attempt > 1 };
     const until = admission.deadlineOf(clock.now(), request.timeoutMs);
-    await this.#awaitConfig(operations, refused, until);
-    const size = checkWrites(place(operations, clusterConfig()), clusterConfig(), refused);
-    const writes = operations.flatMap((one) => writeRequestOf(one, request) ?? []);
-    // A delayed request may be meant for a removed bucket of the same name. If it could be that old, wait briefly, so
-    // that `checkNotDelayed` below sees whether the client has closed the connection.
-    for (const write of writes) {
-      const closeWait = this.#modules.reusedNames.awaitClientClose(write);
-      if (closeWait !== undefined) await closeWait;
-    }
-    const onRejected = ({ code }: KvError): void =>
-      this.#modules.telemetry.metrics.requests.with("transaction", "strong", code).add();
-    const runAdmitted = async (admitted: readonly WriteRequest[]) => {
-      // Again, because the configuration may have changed, or a mirror taken over, while the request was queued.
-      await this.#awaitConfig(operations, refused, until);
-      const closeWait = request.arrival?.awaitClose?.();
-      if (closeWait !== undefined) await closeWait;
-      checkNotAbandoned(request);
-      const placed = place(operations, clusterConfig());
-      checkWrites(placed, clusterConfig(), refused);
-      const isRetry = request.attempt > 1;
-      const stepWrites = this.#stepWritesOf(placed, admitted, { writeId, sentAfter, isRetry });
-      const leftMs = Math.max(1, until - clock.now());
-      return this.#run(placed, stepWrites, { ...request, timeoutMs: leftMs, refused });
+    const requested = operations.map((one) => writeRequestOf(one, request));
+    const operationNow = (): Operation<TransactionRoute> =>
+      this.#operationOf(operations, { ...request, access: "write", until }, (config) =>
+        place(operations, config, requested),
+      );
+    checkTotalSize(await admission.precheck(operationNow()));
+    const demand = {
+      writes: requested.filter((write) => write !== undefined),
+      isAtomic: true as const,
+      attempt,
+      keys: { queue: this.#queue, count: operations.length },
+      timeoutMs: Math.max(1, until - clock.now()),
+      user,
+      onRejected: ({ code }: KvError): void =>
+        this.#modules.telemetry.metrics.requests.with("transaction", "strong", code).add(),
     };
-    // The request passes three gates: the buckets' quotas, the limit on the keys of running transactions, and the memory
-    // for values being written.
-    const claim = { until, refused, user, onRejected } as const;
-    const { timestamp, isRepeated } = await quotas
-      .transaction(writes, Math.max(1, until - clock.now()), (admitted) =>
-        this.#queue.run({ size: operations.length, ...claim }, () =>
-          writeBudget.run({ size, ...claim }, () => runAdmitted(admitted)),
-        ),
-      )
-      .catch((error: unknown) => {
-        throw withWriteId(error, writeId);
-      });
-    return { writeId, version: writes.length > 0 ? { timestamp, writeId } : undefined, isRepeated };
-  }
-
-  /**
-   * What each operation writes; undefined for one that only checks its key.
-   *
-   * @param admitted the writes alone, in the same order. The quota check has set `mustNotGrow` if a bucket is full.
-   */
-  #stepWritesOf(
-    operations: readonly Placed<TransactionOperation>[],
-    admitted: readonly WriteRequest[],
-    { writeId, sentAfter, isRetry }: { writeId: WriteId; sentAfter: Instant; isRetry: boolean },
-  ): (StepWrite | undefined)[] {
-    const remaining = admitted.values();
-    return operations.map((operation) => {
-      const write = operation.write === undefined ? undefined : remaining.next().value;
-      if (write === undefined) return undefined;
-      checkNotDelayed(write, this.#modules);
-      const { content, update, ttlSeconds, keepTtl, mustNotGrow } = write;
-      const isPermanent = operation.write?.kind === "put" ? operation.write.isPermanent : undefined;
-      const stored = { content, update, ttlSeconds, keepTtl, isPermanent };
-      const identity = writeIdentity({ writeId, ...stored });
-      return { ...stored, mustNotGrow, identity, sentAfter, isRetry };
-    });
+    try {
+      const { timestamp, isRepeated } = await budgets.run(demand, (admitted) =>
+        admission.run(operationNow(), ({ keys }, deadline) => {
+          const remaining = admitted.values();
+          const writes = requested.map((it) => it && stepWriteOf(remaining.next().value, sent));
+          return runTransaction(this.#planOf(keys, writes, deadline), this.#modules);
+        }),
+      );
+      const version = demand.writes.length > 0 ? { timestamp, writeId } : undefined;
+      return { writeId, version, isRepeated };
+    } catch (error) {
+      throw withWriteId(error, writeId);
+    }
   }
 
   /**
@@ -152,38 +122,36 @@ export class Transactions {
    * the keys had them all at the moment in between. Otherwise the keys are locked for a third read.
    */
   async readAtomically(request: AtomicReadRequest): Promise<readonly ReadResult[]> {
-    const { admission, clock, clusterConfig } = this.#modules;
+    const { admission, clock } = this.#modules;
     const { keys, user } = request;
     const until = admission.deadlineOf(clock.now(), request.timeoutMs);
-    await this.#awaitConfig(keys, "not-applied", until);
     // Keys in a read-only mirror of another cluster's bucket are read, but not compared or locked. Such a mirror
     // receives each key separately, so no order of reads could make it show whole transactions.
-    const checkedKeys = place(keys, clusterConfig()).filter(
-      ({ target: { mirror } }) => mirror?.role !== "target" || isWritable(mirror),
-    );
+    const isChecked = ({ target: { mirror } }: Placed): boolean =>
+      mirror?.role !== "target" || isWritable(mirror);
+    const operationNow = (): Operation<TransactionRoute> =>
+      this.#operationOf(keys, { ...request, access: "read", until }, (config) =>
+        place(keys, config).filter(isChecked),
+      );
+    const { keys: checked } = await admission.precheck(operationNow());
     const first = await this.#readAll(request, until);
-    if (checkedKeys.length <= 1) return first;
+    if (checked.length <= 1) return first;
     let last = await this.#readAll(request, until);
-    if (checkedKeys.every(({ index }) => isSameVersion(first[index], last[index]))) return last;
-    const refused = "not-applied";
-    // The third read runs inside a transaction that locks the keys and writes nothing.
-    const waits = {
-      size: checkedKeys.length,
-      until,
-      refused,
-      user,
-    } as const;
+    if (checked.every(({ index }) => isSameVersion(first[index], last[index]))) return last;
     const readAgain = async (): Promise<void> => {
       last = await this.#readAll(request, until);
     };
-    await this.#queue
-      .run(waits, () => {
-        const timeoutMs = Math.max(1, until - clock.now());
-        return this.#run(checkedKeys, [], { ...request, timeoutMs, refused }, readAgain);
-      })
-      .catch((error: unknown) => {
-        throw asReadError(error);
+    try {
+      using _keys = await this.#queue.acquire({ size: checked.length, until, user });
+      // The third read runs inside a transaction that locks the keys and writes nothing.
+      await admission.run(operationNow(), async (route, deadline) => {
+        // The buckets may have become read-only mirrors meanwhile.
+        if (route.keys.length === 0) return await readAgain();
+        await runTransaction(this.#planOf(route.keys, [], deadline), this.#modules, readAgain);
       });
+    } catch (error) {
+      throw asReadError(error);
+    }
     return last;
   }
 
@@ -213,34 +181,34 @@ export class Transactions {
     return results;
   }
 
-  async #awaitConfig(keys: readonly KeyAddress[], refused: Outcome, until: Instant): Promise<void> {
-    const { admission } = this.#modules;
-    for (const bucket of new Set(keys.map((one) => one.bucket))) {
-      const request = { op: "transaction", bucket } as const;
-      await confirmConfig({ outcome: refused, until, request }, admission);
+  /** @throws KvError if there are no keys, or too many */
+  #operationOf(
+    keys: readonly TransactionOperation[],
+    request: Omit<Operation["request"], "bucket"> &
+      Pick<Operation, "access" | "attempt"> & { until: Instant },
+    placeKeys: (config: ClusterConfig) => readonly Placed[],
+  ): Operation<TransactionRoute> {
+    const { access, arrival, attempt = 1, until } = request;
+    const buckets = [...new Set(keys.map(({ bucket }) => bucket))];
+    const [bucket] = buckets;
+    if (bucket === undefined || keys.length > TRANSACTION_KEYS_MAX) {
+      const detail = `a transaction takes 1 to ${TRANSACTION_KEYS_MAX} keys, not ${keys.length}`;
+      throw new KvError(keys.length === 0 ? "request-invalid" : "batch-too-large", detail);
     }
+    return {
+      op: "transaction",
+      access,
+      request: { ...tracedOf(request), bucket, arrival },
+      buckets,
+      attempt,
+      route: (config) => ({ mode: "strong", needsLease: true, keys: placeKeys(config) }),
+      timeoutMs: Math.max(1, until - this.#modules.clock.now()),
+    };
   }
 
-  /** Runs the transaction as one operation of the node. @param writes by operation; undefined for a mere check */
-  #run(
-    placed: readonly Placed<Pick<TransactionOperation, "bucket" | "condition">>[],
-    writes: readonly (StepWrite | undefined)[],
-    request: Traced & { readonly timeoutMs: number | undefined; readonly refused: Outcome },
-    whileLocked?: () => Promise<void>,
-  ): ReturnType<typeof runTransaction> {
-    const { admission, clock } = this.#modules;
-    const { timeoutMs, refused } = request;
-    const logged = { ...tracedOf(request), bucket: placed[0]?.bucket as BucketName };
-    const about = { op: "transaction", mode: "strong", key: undefined, request: logged } as const;
-    // Each step picks its own replicas, and rechecks the lease itself.
-    const facts = { ...about, timeoutMs, begun: clock.now(), refused, needsLease: false };
-    return admission.run(facts, (deadline) =>
-      runTransaction(this.#planOf(placed, writes, deadline), this.#modules, whileLocked),
-    );
-  }
-
+  /** @param writes by operation; undefined for a mere check */
   #planOf(
-    placed: readonly Placed<Pick<TransactionOperation, "condition">>[],
+    placed: readonly Admitted<Placed>[],
     writes: readonly (StepWrite | undefined)[],
     deadline: Deadline,
   ): TransactionPlan {
@@ -286,17 +254,13 @@ export class Transactions {
 }
 
 /** @throws KvError if the keys cannot be in one transaction */
-function place<T extends TransactionOperation>(
-  keys: readonly T[],
+function place(
+  keys: readonly TransactionOperation[],
   config: ClusterConfig,
-): Placed<T>[] {
-  if (keys.length === 0 || keys.length > TRANSACTION_KEYS_MAX) {
-    const detail = `a transaction takes 1 to ${TRANSACTION_KEYS_MAX} keys, not ${keys.length}`;
-    throw new KvError(keys.length === 0 ? "request-invalid" : "batch-too-large", detail);
-  }
+  writes: readonly (WriteRequest | undefined)[] = [],
+): Placed[] {
   const indexes = new Map<string, number>();
-  return keys.map((one, index) => {
-    const { bucket, key } = one;
+  return keys.map(({ bucket, condition, key }, index) => {
     const target = targetOf(config, { bucket, key });
     const { mode } = target.properties;
     if (mode !== "strong") {
@@ -309,29 +273,14 @@ function place<T extends TransactionOperation>(
       throw new KvError("request-invalid", detail);
     }
     indexes.set(keyTextOf(target.key), index);
-    return Object.assign({ index, target }, one);
+    return { index, item: writes[index] ?? { bucket }, target, condition };
   });
 }
 
-/** @returns the size of all values @throws KvError `bucket-read-only`, `value-too-large`, `batch-too-large` */
-function checkWrites(
-  placed: readonly Placed<TransactionOperation>[],
-  config: ClusterConfig,
-  refused: Outcome,
-): number {
-  let total = 0;
-  for (const { bucket, index, target, write } of placed) {
-    // Also for a key that is only checked: in a read-only mirror, the source's writes would ignore the key's lock.
-    checkWritable(config, bucket, refused);
-    const bytes = write?.kind === "put" ? write.content.value.length : 0;
-    const bytesMax = Math.min(target.properties.valueBytesMax, VALUE_BYTES_MAX);
-    if (bytes > bytesMax) {
-      const detail = `the value of operation ${index} has ${bytes} bytes, but bucket '${bucket}' allows ${bytesMax}`;
-      throw new KvError("value-too-large", detail);
-    }
-    total += bytes;
-  }
-  if (total <= TRANSACTION_BYTES_MAX) return total;
+/** @throws KvError `batch-too-large` */
+function checkTotalSize({ keys }: TransactionRoute): void {
+  const total = keys.reduce((sum, { item }) => sum + (item.content?.value.length ?? 0), 0);
+  if (total <= TRANSACTION_BYTES_MAX) return;
   const detail = `the transaction's values have ${total} bytes, but at most ${TRANSACTION_BYTES_MAX} are allowed`;
   throw new KvError("batch-too-large", detail);
 }
@@ -362,6 +311,7 @@ function writeRequestOf(
         : undefined,
     ttlSeconds: write.kind === "delete" ? undefined : write.ttlSeconds,
     keepTtl: write.kind === "put" ? write.keepTtl : undefined,
+    isPermanent: write.kind === "put" ? write.isPermanent : undefined,
     w: undefined,
     durability: undefined,
     attempt,
@@ -370,6 +320,18 @@ function writeRequestOf(
     timeoutMs,
     writeId,
   };
+}
+
+/** @param write as admitted: the quota check has set `mustNotGrow` if its bucket is full */
+function stepWriteOf(
+  write: WriteRequest | undefined,
+  { writeId, sentAfter, isRetry }: { writeId: WriteId; sentAfter: Instant; isRetry: boolean },
+): StepWrite {
+  assert(write !== undefined, "each write has been admitted");
+  const { content, update, ttlSeconds, keepTtl, isPermanent, mustNotGrow } = write;
+  const stored = { content, update, ttlSeconds, keepTtl, isPermanent };
+  const identity = writeIdentity({ writeId, ...stored });
+  return { ...stored, mustNotGrow, identity, sentAfter, isRetry };
 }
 
 /** The hash distinguishes a retry from another use of its write id. */

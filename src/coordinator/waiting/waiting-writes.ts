@@ -1,7 +1,7 @@
 import { WAITING_VALUE_BYTES_MAX } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import type { NodeId, WriteId } from "../../core/ids.ts";
-import { inDoubt } from "../../core/in-doubt.ts";
+import { forAttempt } from "../../core/in-doubt.ts";
 import { TURN_MS, WAITERS_MAX, type TurnRequest } from "../../core/messages/turn.ts";
 import type { UnknownReason, Refusal } from "../../core/response.ts";
 import { isStillHeld } from "../../core/version/strong/condition.ts";
@@ -68,8 +68,7 @@ export class WaitingWrites {
       checkWaiting(request);
       return await this.#limit.run(request.user, () => this.#writeInTurn({ ...request, writeId }));
     } catch (error) {
-      // On a client's retry, an earlier attempt may have been applied, so the outcome is reported as unknown.
-      throw request.attempt > 1 ? inDoubt(error) : error;
+      throw forAttempt(error, request.attempt);
     }
   }
 

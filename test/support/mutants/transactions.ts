@@ -16,7 +16,7 @@ const ONLY_ANCHOR_LOOKS_UP: Edit = {
 };
 const WITHOUT_SECOND_PASS: Edit = {
   file: ATOMIC_READ,
-  find: "if (checkedKeys.length <= 1)",
+  find: "if (checked.length <= 1)",
   replace: "if (true)",
 };
 const FORGOTTEN_EARLY: Edit = {

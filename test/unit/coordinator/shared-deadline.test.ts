@@ -62,7 +62,7 @@ test.each(Object.keys(OPERATIONS))(
       // The two waits record their deadlines. The first uses up part of the timeout; the second fails.
       caughtUp: (_: string, at: Instant) => {
         deadlines.push(at);
-        return sleep(clock, TIMEOUT_MS / 5);
+        return deadlines.length === 1 ? sleep(clock, TIMEOUT_MS / 5) : undefined;
       },
       awaitLease: (_: string, at: Instant) => {
         deadlines.push(at);

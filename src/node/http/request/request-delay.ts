@@ -13,6 +13,9 @@ export class RequestDelay {
   #waitingSince: Instant;
   /** When the request's last byte was read. */
   #readAt: Instant;
+  /** The latest wait for a close covers the stalls and uploads that had ended by this instant. */
+  #closeAwaitedSince: Instant = Number.NEGATIVE_INFINITY;
+  #closeWait: Promise<void> | undefined;
 
   /** @param stallEndedAt of the worker process that has relayed the request, or of its connection's wait */
   constructor(
@@ -52,16 +55,26 @@ export class RequestDelay {
     };
   }
 
-  /** Waits until a close that is queued behind the request has been read. @returns undefined unless it was held up */
+  /**
+   * Waits until a close that is queued behind the request has been read. The writes of a batch share one wait, unless
+   * the process stalls again between them.
+   *
+   * @returns undefined unless the request was held up, and the close may still be unread
+   */
   awaitClose(): Promise<void> | undefined {
     if (!this.isHeldUp) return undefined;
     const { clock } = this.#sendTimes;
     const now = clock.now();
     const resumedAt = this.#stallBefore(now) ?? this.#readAt;
+    const since = Math.max(resumedAt, this.#readAt);
+    if (since <= this.#closeAwaitedSince) return this.#closeWait;
+    this.#closeAwaitedSince = since;
     // A connection that was in use since the stall has no backlog, so its client need not be slowed down.
     const hasBacklog = this.#sentAfter <= resumedAt || now - this.#waitingSince >= STALL_MS_MIN;
-    const until = Math.max(resumedAt, this.#readAt) + CLOSE_WAIT_MS;
-    return awaitSocketReads(clock, hasBacklog ? until - now : 0);
+    const wait = awaitSocketReads(clock, hasBacklog ? since + CLOSE_WAIT_MS - now : 0).then(() => {
+      if (this.#closeWait === wait) this.#closeWait = undefined;
+    });
+    return (this.#closeWait = wait);
   }
 
   #stallBefore(now: Instant): Instant | undefined {

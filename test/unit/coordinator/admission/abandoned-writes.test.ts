@@ -3,6 +3,7 @@ import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
 import type { BatchItem } from "../../../../src/ports/operations.ts";
+import { put } from "../batching/support.ts";
 import { MODES, open } from "../retries/attempts-cluster.ts";
 
 /** The close is read only if the node waits for it. */
@@ -26,6 +27,14 @@ test.each(MODES)("in a %s bucket, a write whose client has given up is dropped",
   expect(await errorOf(1)).toMatchObject({ code: "write-unavailable", outcome: "not-applied" });
   expect((await errorOf(2)).outcome).toBe("unknown");
   expect(await t.values()).toEqual([]);
+});
+
+test("a batch's second write of a key is dropped if its client has given up during the first", async () => {
+  const t = await open("lww");
+  const closing = closingArrival();
+  const items = [put(t.key, "first"), { ...put(t.key, "second"), arrival: closing }];
+  await t.cluster.run(t.n2.operations.batch({ items, timeoutMs: undefined }));
+  expect(await t.values()).toEqual(["first"]);
 });
 
 test.each(["single", "grouped"])(

@@ -6,16 +6,15 @@ import {
   Admission,
   type AdmissionModules,
 } from "../../../../src/coordinator/admission/admission.ts";
-import {
-  checkLease,
-  isConfigConfirmed,
-  runGuarded,
-} from "../../../../src/coordinator/admission/config-guard.ts";
+import { checkLease, runGuarded } from "../../../../src/coordinator/admission/config-guard.ts";
 import { RunningOperations } from "../../../../src/coordinator/admission/running-operations.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
-import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
+import {
+  firstClusterConfig,
+  type ClusterConfig,
+} from "../../../../src/core/layout/cluster-config.ts";
 
 /** An operation that started at configuration version 1, and whose lease is renewed at this version. */
 function checkAfterRenewalAt(version: number): Promise<void> | undefined {
@@ -46,18 +45,21 @@ const OPTIONS = {
   requestTimeoutMaxMs: 100,
   slowOperationMs: 100,
 };
-const FACTS = {
-  op: "write",
-  mode: "lww",
-  key: undefined,
-  request: { bucket: DEFAULT_BUCKET },
-  timeoutMs: undefined,
-  begun: 0,
-  refused: "not-applied",
-  needsLease: true,
-} as const;
 
-/** A node at configuration version 1 that must wait at each step, and receives a new version in each wait. */
+function operationOf(access: "read" | "write", needsLease = true) {
+  const route = ({ version }: ClusterConfig) => ({
+    mode: "lww" as const,
+    needsLease,
+    keys: [],
+    version,
+  });
+  return { op: access, access, request: { bucket: DEFAULT_BUCKET }, timeoutMs: undefined, route };
+}
+
+/**
+ * A node at configuration version 1 that receives a new version in each wait. It is behind up to version 2, and has
+ * the lease only at version 3.
+ */
 function laggingNode() {
   let config = { ...firstClusterConfig(parsePeers("n1=h1:1")), version: 1 };
   const steps: string[] = [];
@@ -72,17 +74,17 @@ function laggingNode() {
     running: new RunningOperations({ role: "member" }, () => config),
     telemetry: new RecordingTelemetry(),
     checkClock: () => {},
-    caughtUp: () => advance("catch up"),
-    awaitLease: () => advance("lease"),
+    caughtUp: () => (config.version < 2 ? advance("catch up") : undefined),
+    awaitLease: () => (config.version === 3 ? undefined : advance("lease")),
     resumedAtVersion: () => 0,
   } as unknown as AdmissionModules;
   return { modules, steps, advance };
 }
 
-test("guarded work gets the configuration from after both waits, and the lease is rechecked", async () => {
+test("guarded work gets the configuration from after both waits", async () => {
   const { modules, steps } = laggingNode();
   await runGuarded(GUARDED, modules, async ({ version }) => steps.push(`work at ${version}`));
-  expect(steps).toEqual(["catch up at 1", "lease at 2", "work at 3", "lease at 3"]);
+  expect(steps).toEqual(["catch up at 1", "lease at 2", "work at 3"]);
 });
 
 test("guarded work holds a rebalance back until it ends, even if the recheck fails", async () => {
@@ -103,35 +105,24 @@ test.each(["caughtUp", "awaitLease"])("no work starts if %s fails", async (wait)
   );
 });
 
-test("a missing lease stops only a group that needs it, but a newer configuration stops any", () => {
-  const { modules } = laggingNode();
-  const current = { ...modules, caughtUp: () => undefined };
-  const group = { op: "read", bucket: DEFAULT_BUCKET, needsLease: false } as const;
-  expect(isConfigConfirmed(group, 0, current)).toBe(true);
-  expect(isConfigConfirmed({ ...group, needsLease: true }, 0, current)).toBe(false);
-  expect(isConfigConfirmed(group, 0, modules)).toBe(false);
-});
-
 test.each([
   ["read", "not-applied"],
   ["write", "unknown"],
 ] as const)("a client's %s that fails the recheck has the outcome %s", async (op, outcome) => {
   const { modules, advance } = laggingNode();
   const admission = new Admission(OPTIONS, modules);
-  const result = admission.run({ ...FACTS, op }, () => advance("work"));
+  const result = admission.run(operationOf(op), () => advance("work"));
   await expect(result).rejects.toMatchObject({ data: { reason: "paused", outcome } });
-  expect(admission.inFlight).toBe(0);
+  expect(admission.inflight.count).toBe(0);
 });
 
-test("a client's operation that needs no lease is not rechecked", async () => {
+test("a client's operation that needs no lease neither waits for it nor is rechecked", async () => {
   const { modules, steps, advance } = laggingNode();
-  await new Admission(OPTIONS, modules).run({ ...FACTS, needsLease: false }, () => advance("work"));
-  expect(steps).toEqual(["work at 1"]);
+  await new Admission(OPTIONS, modules).run(operationOf("read", false), () => advance("work"));
+  expect(steps).toEqual(["catch up at 1", "work at 2"]);
 });
 
-test("an operation cannot register with the replicas of an earlier configuration", async () => {
-  const { modules, advance } = laggingNode();
-  await advance("rebalance");
-  const admission = new Admission(OPTIONS, modules);
-  expect(() => admission.begin({ ...FACTS, version: 1 })).toThrow("configuration of its replicas");
+test("a client's operation picks its replicas again after a wait for the lease", async () => {
+  const admission = new Admission(OPTIONS, laggingNode().modules);
+  expect(await admission.run(operationOf("read"), async ({ version }) => version)).toBe(3);
 });

@@ -46,14 +46,13 @@ test("a heavy user's batches are throttled only for one second after a light use
   const clock = time.clock();
   const pacer = new BatchPacer({ clock });
   // A user with more than 512 batch items in flight is heavy.
-  await pacer.track("heavy", 513, async () => {
-    pacer.noteOperation("heavy", clock.now());
-    expect(pacer.mustPace("heavy")).toBe(false);
-    pacer.noteOperation("light", clock.now());
-    expect([pacer.mustPace("heavy"), pacer.mustPace("light")]).toEqual([true, false]);
-    await time.advance(1_001);
-    expect(pacer.mustPace("heavy")).toBe(false);
-  });
+  using _load = pacer.track("heavy", 513);
+  pacer.noteOperation("heavy", clock.now());
+  expect(pacer.mustPace("heavy")).toBe(false);
+  pacer.noteOperation("light", clock.now());
+  expect([pacer.mustPace("heavy"), pacer.mustPace("light")]).toEqual([true, false]);
+  await time.advance(1_001);
+  expect(pacer.mustPace("heavy")).toBe(false);
 });
 
 // A slice has 64 items. It waits up to 25 ms for the previous slice, and `waitMsMax` in total.

@@ -21,13 +21,13 @@ test.each([
     const budget = new ResponseBudget({ clock, telemetry });
     for (let read = 0; read < 100; read++) budget.observe(bytes);
     let [running, peak] = [0, 0];
-    const batch = () =>
-      budget.run({ reads: 100, until: 30_000, refused: "not-applied" }, async () => {
-        running += 1;
-        peak = Math.max(peak, running);
-        await sleep(clock, 100);
-        running -= 1;
-      });
+    const batch = async () => {
+      using _response = await budget.acquire(100, { until: 30_000 });
+      running += 1;
+      peak = Math.max(peak, running);
+      await sleep(clock, 100);
+      running -= 1;
+    };
     await time.settled(Promise.all(Array.from({ length: 32 }, batch)));
     expect(peak).toBe(expectedPeak);
   },

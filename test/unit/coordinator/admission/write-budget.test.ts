@@ -4,13 +4,15 @@
 // "writeRoomBytesMax" counts the writes that it rejects.
 
 import { describe, expect, test } from "vitest";
-import { QueueDeadline } from "../../../../src/coordinator/admission/queue-deadline.ts";
-import { WriteBudget } from "../../../../src/coordinator/admission/write-budget.ts";
+import { Budgets, type BudgetsOptions } from "../../../../src/coordinator/admission/budgets.ts";
+import { parsePeers } from "../../../../src/core/config/config.ts";
+import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain, failureOf } from "../../../support/virtual/virtual-cluster.ts";
+import { put as putItem } from "../batching/support.ts";
 
 const MiB = 1024 * 1024;
 
@@ -19,23 +21,41 @@ function setUp(bytesPerMs: number) {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
   const telemetry = new RecordingTelemetry();
-  const options = { requestTimeoutMs: 2_000 };
-  const budget = new WriteBudget(options, { clock, telemetry });
+  const options = { requestTimeoutMs: 2_000, requestTimeoutMaxMs: 30_000 } as BudgetsOptions;
+  const config = firstClusterConfig(parsePeers("n1=h1:1"));
+  const budgets = new Budgets(options, {
+    clock,
+    telemetry,
+    clusterConfig: () => config,
+    admission: { deadlineOf: () => Infinity },
+    measureBucket: () => expect.unreachable(),
+    read: () => expect.unreachable(),
+  });
+  const run = (
+    bytes: number,
+    write: (leftMs?: number) => Promise<void>,
+    timeoutMs?: number,
+  ): Promise<void> => {
+    const writes = [putItem("k", new Uint8Array(bytes))];
+    return budgets.run({ writes, isAtomic: true, attempt: 1, timeoutMs }, (_, leftMs) =>
+      write(leftMs),
+    );
+  };
   const tookMs: number[] = [];
   // One entry per admitted write: what is left of its timeout, or undefined for the full default.
   const admittedTimeouts: (number | undefined)[] = [];
   let diskFreeAt = 0;
   const put = (timeoutMs?: number, bytes = MiB): Promise<void> => {
-    const deadline = new QueueDeadline({ timeoutMs }, 30_000, clock);
-    return budget.run({ size: bytes, until: deadline.at, refused: "not-applied" }, async () => {
-      admittedTimeouts.push(deadline.timeoutMs);
+    const write = async (leftMs?: number): Promise<void> => {
+      admittedTimeouts.push(leftMs);
       const startedAt = clock.now();
       diskFreeAt = Math.max(diskFreeAt, startedAt) + bytes / bytesPerMs;
       await sleep(clock, diskFreeAt - startedAt);
       tookMs.push(clock.now() - startedAt);
-    });
+    };
+    return run(bytes, write, timeoutMs);
   };
-  return { time, telemetry, budget, put, tookMs, admittedTimeouts };
+  return { time, telemetry, run, put, tookMs, admittedTimeouts };
 }
 
 describe("the byte budget for concurrent large writes", () => {
@@ -68,25 +88,25 @@ describe("the byte budget for concurrent large writes", () => {
   });
 
   test("does not grow when writes fail immediately", async () => {
-    const { time, budget, put, admittedTimeouts } = setUp(MiB / 400);
-    const request = { size: MiB, until: 30_000, refused: "not-applied" } as const;
+    const { time, run, put, admittedTimeouts } = setUp(MiB / 400);
     const failures = Array.from({ length: 32 }, () =>
-      failureOf(budget.run(request, () => Promise.reject(new KvError("write-unavailable", "")))),
+      failureOf(run(MiB, () => Promise.reject(new KvError("write-unavailable", "")))),
     );
     await time.settled(Promise.all(failures));
     const writes = Array.from({ length: 8 }, () => put());
+    await drain();
     // Two writes of 1 MiB fill the initial budget.
     expect(admittedTimeouts.length).toBe(2);
     await time.settled(Promise.all(writes));
   });
 
   test("grows only by the batch's size when a fast batch follows slow writes", async () => {
-    const { time, budget, put, admittedTimeouts } = setUp(MiB / 600);
+    const { time, run, put, admittedTimeouts } = setUp(MiB / 600);
     for (let slow = 0; slow < 2; slow++) await time.settled(put());
-    const batch = { size: 4 * MiB, until: 30_000, refused: "not-applied" } as const;
-    await time.settled(budget.run(batch, () => Promise.resolve()));
+    await time.settled(run(4 * MiB, () => Promise.resolve()));
     const before = admittedTimeouts.length;
     const writes = Array.from({ length: 16 }, () => put());
+    await drain();
     // The slow writes shrank the budget to 1 MiB, and the batch added 4 MiB.
     expect(admittedTimeouts.length - before).toBe(5);
     await time.settled(Promise.all(writes), { withinMs: 40_000 });

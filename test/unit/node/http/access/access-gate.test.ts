@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { checkNotAbandoned } from "../../../../../src/coordinator/admission/abandoned-writes.ts";
+import { checkNotAbandoned } from "../../../../../src/coordinator/admission/write-guards.ts";
 import type { Authentication } from "../../../../../src/core/releases/authentication.ts";
 import { parseNodeId } from "../../../../../src/core/ids.ts";
 import { AccessGate } from "../../../../../src/node/http/access/access-gate.ts";

@@ -91,3 +91,16 @@ test("a request is held up after 300 ms in a queue, but not by its own slow uplo
   await time.advance(100);
   expect(delay.isHeldUp).toBe(true);
 });
+
+test("the writes of a request share one wait for its client's close, and another after each stall", async () => {
+  const { freeze, receive, time } = await running();
+  const delay = receive();
+  for (const stallMs of [300, 400]) {
+    await freeze(stallMs);
+    const wait = delay.awaitClose();
+    expect(wait).toBeDefined();
+    expect(delay.awaitClose()).toBe(wait);
+    await time.advance(100);
+    expect(delay.awaitClose()).toBeUndefined();
+  }
+});
