@@ -1,29 +1,36 @@
 import { assert } from "../../../core/assert.ts";
 import { equalBytes, hex } from "../../../core/encoding/bytes.ts";
 import { KvError } from "../../../core/errors.ts";
-import { FORMAT_RELEASE } from "../../../core/releases/release.ts";
-import { isTimestamp, NO_TIMESTAMP, type HlcTimestamp } from "../../../core/hlc.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../../core/hlc.ts";
 import { parseActorId, type ActorId, type ClusterId, type NodeId } from "../../../core/ids.ts";
 import type { Layout } from "../../../core/layout/layout.ts";
 import type { Voter } from "../../../core/layout/voters.ts";
-import { PARTITION_COUNT } from "../../../core/partition.ts";
 import type { DirectoryState } from "../../../core/messages/heartbeat.ts";
-import type { EndedRun } from "../../../core/resync/directory-history.ts";
+import { PARTITION_COUNT } from "../../../core/partition.ts";
 import { recordKeyPrefix } from "../../../core/record-key.ts";
+import { FORMAT_RELEASE } from "../../../core/releases/release.ts";
+import type { EndedRun } from "../../../core/resync/directory-history.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Rng } from "../../../ports/rng.ts";
 import type { Storage, StorageReader, StorageWrite } from "../../../ports/storage.ts";
 import { SerialQueue } from "../../background/serial-queue.ts";
+import {
+  FORMAT,
+  FINAL_FORMAT,
+  IDENTITY_KEY,
+  CEILING_KEY,
+  POSITION_KEY,
+  identityWrite,
+  parseIdentity,
+  parseCeiling,
+  parsePosition,
+  type Identity,
+  type Placement,
+} from "./identity.ts";
 import { indexStateWrite } from "./indexes/listing-index.ts";
-import { damagedEntry, META_RANGE, metaKey, encodeMeta, decodeMeta } from "./meta.ts";
+import { META_RANGE, encodeMeta } from "./meta.ts";
 import { STALE_TREES } from "./trees/tree-journal.ts";
 
-const FORMAT = 1;
-/**
- * The format after a rolling upgrade is finalised, that is, declared irreversible. Release 0.1.0 rejects it, instead of
- * treating unreadable records as corrupt.
- */
-const FINAL_FORMAT = 2;
 const DIRECTORY_ID_BYTES = 8;
 /**
  * Incarnations and actor generations increase by a random step of up to this much. A data directory that was rolled
@@ -32,47 +39,8 @@ const DIRECTORY_ID_BYTES = 8;
 const COUNTER_STEP_MAX = 4_096;
 /** How many past runs are remembered. Rollback detection is less precise for a peer that was down for more of them. */
 const RUNS_MAX = 64;
-const IDENTITY_KEY = metaKey("identity");
-const CEILING_KEY = metaKey("lease");
-const POSITION_KEY = metaKey("position");
 /** Far more than a node's metadata entries: about a dozen, plus one for each peer. */
 const ENTRIES_MAX = { entriesMax: 10_000, bytesMax: 64 * 1024 * 1024 };
-
-/** Stored as JSON, so the field names are part of the disk format. */
-interface Identity {
-  readonly format: number;
-  readonly clusterId: string;
-  readonly nodeId: string;
-  /** 16 random hex digits, generated when the data directory is created. */
-  readonly directoryId: string;
-  /** The node's incarnation, which increases with every start. */
-  readonly startEpoch: number;
-  /** The actor's generation. Absent if an earlier release wrote the entry; it then equals the incarnation. */
-  readonly actorEpoch?: number;
-  /** The previous runs, oldest first. A run lasts from a start of the node to its shutdown or crash. */
-  readonly runs?: readonly EndedRun[];
-  /** The last run ended with {@link Directory.close}, so every version that it created is on disk. */
-  readonly clean: boolean;
-  /** The layout by which its keys were placed. Absent if an earlier release created the data directory. */
-  readonly placement?: Placement;
-  /** The release that uses it, without the patch level. Release 0.1.0 drops this and `since` at each start. */
-  readonly release?: string;
-  /** See {@link Directory.releaseSinceMs}. */
-  readonly since?: number;
-  /** The release that uses it maintains the Merkle trees. Releases up to 0.6.0 drop this at each start. */
-  readonly keepsTrees?: true;
-  /** Likewise for the listing index. Releases up to 0.11.0 drop this at each start. */
-  readonly keepsListingIndex?: true;
-  /** See {@link Directory.claims}. */
-  readonly claims?: boolean | undefined;
-}
-
-interface Placement {
-  /** The hash of the layout's epoch. */
-  readonly hash: number;
-  /** The members' ids and zones, for error messages. */
-  readonly members: string;
-}
 
 /** Resolves when all writes are on disk. After a rejection, their outcome is unknown. */
 type WriteDurably = (writes: readonly StorageWrite[]) => Promise<void>;
@@ -419,82 +387,6 @@ function actorOf(identity: Identity): ActorId {
 
 function actorGenerationOf({ actorEpoch, startEpoch }: Identity): number {
   return actorEpoch ?? startEpoch;
-}
-
-function identityWrite(identity: Identity): StorageWrite {
-  return { key: IDENTITY_KEY, value: encodeMeta(IDENTITY_KEY, identity) };
-}
-
-function parseIdentity(bytes: Uint8Array): Identity {
-  const value = decodeMeta(IDENTITY_KEY, bytes);
-  // Checked first, because a newer format may have other fields.
-  const format = formatOf(value);
-  if (format !== undefined && format > FINAL_FORMAT) {
-    throw new KvError(
-      "directory-refused",
-      `the data directory has format ${format}, but this release reads formats up to ${FINAL_FORMAT}; run a newer release`,
-    );
-  }
-  if (!isIdentity(value)) {
-    throw damagedEntry("identity");
-  }
-  return value;
-}
-
-function formatOf(value: unknown): number | undefined {
-  if (typeof value !== "object" || value === null || !("format" in value)) return undefined;
-  return typeof value.format === "number" ? value.format : undefined;
-}
-
-function isIdentity(value: unknown): value is Identity {
-  if (typeof value !== "object" || value === null) return false;
-  const fields = new Map<string, unknown>(Object.entries(value));
-  return (
-    [FORMAT, FINAL_FORMAT].includes(Number(fields.get("format"))) &&
-    typeof fields.get("clusterId") === "string" &&
-    typeof fields.get("nodeId") === "string" &&
-    typeof fields.get("directoryId") === "string" &&
-    typeof fields.get("startEpoch") === "number" &&
-    ["number", "undefined"].includes(typeof fields.get("actorEpoch")) &&
-    areRuns(fields.get("runs")) &&
-    typeof fields.get("clean") === "boolean" &&
-    isPlacement(fields.get("placement")) &&
-    ["string", "undefined"].includes(typeof fields.get("release")) &&
-    ["number", "undefined"].includes(typeof fields.get("since"))
-  );
-}
-
-function areRuns(value: unknown): boolean {
-  if (value === undefined) return true;
-  if (!Array.isArray(value)) return false;
-  return value.every((run: unknown) => {
-    if (typeof run !== "object" || run === null) return false;
-    const fields = new Map<string, unknown>(Object.entries(run));
-    return ["epoch", "position"].every((name) => typeof fields.get(name) === "number");
-  });
-}
-
-function isPlacement(value: unknown): boolean {
-  if (value === undefined) return true;
-  if (typeof value !== "object" || value === null) return false;
-  const fields = new Map<string, unknown>(Object.entries(value));
-  return typeof fields.get("hash") === "number" && typeof fields.get("members") === "string";
-}
-
-function parseCeiling(bytes: Uint8Array): HlcTimestamp {
-  const value = decodeMeta(CEILING_KEY, bytes);
-  if (typeof value !== "number" || !isTimestamp(value)) {
-    throw damagedEntry("timestamp ceiling");
-  }
-  return value;
-}
-
-function parsePosition(bytes: Uint8Array): number {
-  const value = decodeMeta(POSITION_KEY, bytes);
-  if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {
-    throw damagedEntry("commit position");
-  }
-  return value;
 }
 
 function checkOwner(identity: Identity, expected: { clusterId: string; nodeId: string }): void {

@@ -7,7 +7,7 @@ import { readSynced } from "./sync-witness.ts";
 
 /**
  * The key of the node's commit position. Only batches with fsync write it, so it shows which batches had one. It must
- * match `POSITION_KEY` in `node/replica/store/directory.ts`: the prefix of all metadata keys, "m", and the name "position".
+ * match `POSITION_KEY` in `node/replica/store/identity.ts`: the prefix of all metadata keys, "m", and the name "position".
  */
 const POSITION_KEY = "mposition";
 
