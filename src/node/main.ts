@@ -29,13 +29,9 @@ import { AccessGate } from "./http/access/access-gate.ts";
 import { KnownUsers } from "./http/access/known-users.ts";
 import type { CheckedStorage } from "./io/level/checked-storage.ts";
 import { CompactionPriority } from "./io/level/compaction-priority.ts";
-import {
-  directoryError,
-  hasDatabase,
-  markForSalvage,
-  openDatabase,
-  recordOwner,
-} from "./io/level/database.ts";
+import { directoryError, hasDatabase, recordOwner } from "./io/level/data-directory.ts";
+import { markForSalvage } from "./io/level/salvage/salvage.ts";
+import { openDatabase } from "./io/level/database.ts";
 import { showLevelStats } from "./io/level/level-stats.ts";
 import { exposureWarnings } from "./io/files/exposure.ts";
 import { AppliedFiles, type WatchedFilesModules } from "./io/files/watched-files.ts";

@@ -14,7 +14,9 @@ import { parseRecordKey, recordKey, recordKeyPrefix } from "../../src/core/recor
 import { decodeRecord } from "../../src/core/version/record.ts";
 import { unconfirmedBytes } from "../../src/core/version/unconfirmed.ts";
 import { StorageError, type Storage } from "../../src/ports/storage.ts";
-import { markForSalvage, openDatabase, recordOwner } from "../../src/node/io/level/database.ts";
+import { markForSalvage } from "../../src/node/io/level/salvage/salvage.ts";
+import { openDatabase } from "../../src/node/io/level/database.ts";
+import { recordOwner } from "../../src/node/io/level/data-directory.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import { systemClock } from "../../src/node/io/system-clock.ts";
 import {

@@ -13,7 +13,8 @@ import {
 import { join } from "node:path";
 import { beforeEach, expect, test } from "vitest";
 import { hex, latin1Text } from "../../../src/core/encoding/bytes.ts";
-import { markForSalvage, openDatabase } from "../../../src/node/io/level/database.ts";
+import { markForSalvage } from "../../../src/node/io/level/salvage/salvage.ts";
+import { openDatabase } from "../../../src/node/io/level/database.ts";
 import { LOSS_KEY } from "../../../src/node/cluster/resync/sole-copies.ts";
 import { KvError } from "../../../src/core/errors.ts";
 import { LevelStorage } from "../../../src/node/io/level/level-storage.ts";

@@ -53,7 +53,7 @@ interface Salvage {
 
 /**
  * Copies the intact content of a corrupt database into a new one, page by page with fsync. It runs at startup, called
- * by `io/level/database.ts`, which handles the files. It copies, in this order:
+ * by `io/level/salvage/salvage.ts`, which handles the files. It copies, in this order:
  *
  * 1. The cluster configuration and the timestamp ceiling.
  * 2. What this node remembers of its peers' data directories (`PEERS`), by which they detect their own data loss.
