@@ -68,7 +68,7 @@ async function serveAsWorker(shell: Shell): Promise<number> {
   using _ = shell.takeSignals((signal) => {
     if (signal === "SIGTERM") terminated.abort();
   });
-  const { runWorker } = await import("../../node/main.ts");
+  const { runWorker } = await import("../../node/process/run-worker.ts");
   await runWorker(terminated.signal);
   return EXIT.ok;
 }
