@@ -178,6 +178,11 @@ export function parseQuery(query: string, kind: RequestKind): Parameters {
   return parsed;
 }
 
+/** For a wait before the route has parsed the query. The route then rejects an invalid timeout. */
+export function uncheckedTimeoutOf(url: string): number | undefined {
+  return Number(/[?&]timeout=(\d+)/.exec(url)?.[1]) || undefined;
+}
+
 function parametersOf(query: string, kind: RequestKind): Parameters {
   const values = splitQuery(query, kind);
   const removesTtl = (kind === "touch" || kind === "put") && values.get("ttl") === "none";

@@ -12,6 +12,7 @@ import type { TrafficLog } from "../../io/traffic/traffic-log.ts";
 import type { Workers } from "../client-listener.ts";
 import type { Exchange } from "../exchange.ts";
 import type { LoadShedder } from "../overload/load-shedder.ts";
+import type { RequestHead } from "../request/request-head.ts";
 import type { HttpDates } from "../response/http-dates.ts";
 import type { ClusterUsers } from "../access/cluster-users.ts";
 import type { Authenticator, UserIndex } from "../access/user-index.ts";
@@ -19,7 +20,7 @@ import type { Authenticator, UserIndex } from "../access/user-index.ts";
 type Method = (typeof KEY_METHODS)[number];
 
 /**
- * One path of the HTTP API. `HttpApi` calls `handle` after it has checked the method and authenticated the user. The
+ * One path of the HTTP API. `RequestHandler` calls `handle` after it has checked the method and authenticated the user. The
  * handler authorizes the request, and either responds through the exchange or throws a KvError.
  */
 export interface Route {
@@ -34,6 +35,13 @@ export interface Route {
    * it uses more cores (`--workers`). They relay requests for all other routes to the member's main process.
    */
   readonly isForWorkers?: true;
+  /** The exceptions to `isForWorkers`. */
+  readonly needsMember?: (request: RequestHead) => boolean;
+  /**
+   * Whether the request may wait inside the route for the configuration of a starting node. By default all but a GET or
+   * HEAD may: the access of those is checked again at the response.
+   */
+  readonly awaitsConfig?: (request: RequestHead, view: NodeView) => boolean;
   /** Also accepts a client certificate from `--mirror-client-ca`. */
   readonly isForMirrors?: true;
   /** Whether this node has the route. Undefined: every node has it. */

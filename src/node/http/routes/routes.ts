@@ -16,6 +16,7 @@ import {
 } from "./mirror-routes.ts";
 import { livez, metrics, readyz, showCluster, showError, showRouting } from "./node-routes.ts";
 import { showNodes } from "./nodes-route.ts";
+import type { RequestHead } from "../request/request-head.ts";
 import { isListTarget, splitTarget } from "../request/target.ts";
 import { handlePlan, handleTransferLimit } from "./plan-route.ts";
 import {
@@ -40,7 +41,21 @@ const LIST: Route = {
   methods: READ,
   handle: handleList,
   isForWorkers: true,
+  awaitsConfig: () => true,
 };
+
+const KEY: Omit<Route, "path"> = {
+  methods: KEY_METHODS,
+  handle: handleKey,
+  isForWorkers: true,
+  // With `wait`, the member sees a change as it commits it. `explain` shows the member's view of the replicas.
+  needsMember: (request) => !isChange(request) && /[?&](?:wait|explain)\b/.test(request.url ?? ""),
+  awaitsConfig: (request) =>
+    isChange(request) || !/[?&]explain(=true)?(&|$)/.test(request.url ?? ""),
+};
+
+/** For a route that does not wait for the cluster configuration. */
+const AT_ONCE = { awaitsConfig: () => false };
 
 /**
  * The one table of routes; docs/openapi.yaml describes these and no others.
@@ -50,9 +65,9 @@ const LIST: Route = {
  */
 export const ROUTES: readonly Route[] = [
   LIST,
-  { path: "/v1/kv/{bucket}/{key}", methods: KEY_METHODS, handle: handleKey, isForWorkers: true },
+  { path: "/v1/kv/{bucket}/{key}", ...KEY },
   // The same, with the key in base64url.
-  { path: "/v1/kv64/{bucket}/{key}", methods: KEY_METHODS, handle: handleKey, isForWorkers: true },
+  { path: "/v1/kv64/{bucket}/{key}", ...KEY },
   { path: "/v1/changes/{bucket}", methods: READ, handle: handleChanges },
   { path: "/v1/routing/{bucket}", methods: ["GET"], handle: showRouting },
   { path: "/v1/buckets/{bucket}", methods: ALL, handle: handleBucket },
@@ -73,9 +88,21 @@ export const ROUTES: readonly Route[] = [
   { path: "/v1/mirrors", methods: [...READ, "POST"], handle: handleMirrors },
   { path: "/v1/plan", methods: ["GET", "HEAD", "POST", "DELETE"], handle: handlePlan },
   { path: "/v1/plan/limit", methods: [...READ, "PUT"], handle: handleTransferLimit },
-  { path: "/v1/upgrade/{release}", methods: ["PUT"], handle: handleUpgrade },
-  { path: "/v1/dev-network", methods: ["POST"], handle: handleDevNetwork, isEnabled: isDev },
-  { path: "/v1/dev/{node}", methods: ["POST"], handle: handleDev, isEnabled: isDev },
+  {
+    path: "/v1/upgrade/{release}",
+    methods: ["PUT"],
+    handle: handleUpgrade,
+    // A member refuses to finalise at once, unless it is connected to all others.
+    awaitsConfig: (request, { role }) => isChange(request) && role !== "member",
+  },
+  {
+    path: "/v1/dev-network",
+    methods: ["POST"],
+    handle: handleDevNetwork,
+    isEnabled: isDev,
+    ...AT_ONCE,
+  },
+  { path: "/v1/dev/{node}", methods: ["POST"], handle: handleDev, isEnabled: isDev, ...AT_ONCE },
   { path: "/v1/batch", methods: ["POST"], handle: handleBatch, isForWorkers: true },
   { path: "/v1/transaction", methods: ["POST"], handle: handleTransaction, isForWorkers: true },
   { path: "/v1/transaction/read", methods: ["POST"], handle: handleAtomicRead, isForWorkers: true },
@@ -87,8 +114,13 @@ export const ROUTES: readonly Route[] = [
   { path: "/v1/debug/activity", methods: ["GET"], handle: showActivity },
   { path: "/v1/debug/state", methods: ["GET"], handle: showDebugState },
   { path: "/v1/usage", methods: READ, handle: showUsage },
-  { path: "/v1/repair", methods: ["GET", "HEAD", "POST"], handle: handleRepair },
-  { path: "/v1/compaction", methods: ["GET", "HEAD", "POST"], handle: handleCompaction },
+  { path: "/v1/repair", methods: ["GET", "HEAD", "POST"], handle: handleRepair, ...AT_ONCE },
+  {
+    path: "/v1/compaction",
+    methods: ["GET", "HEAD", "POST"],
+    handle: handleCompaction,
+    ...AT_ONCE,
+  },
   { path: "/v1/pause", methods: ["POST", "DELETE"], handle: handlePause },
   { path: "/v1/pause/keys", methods: ["POST"], handle: handleUsedKeys },
   { path: "/v1/pause/changes", methods: ["POST"], handle: handlePausedReads },
@@ -121,6 +153,10 @@ export function routeOf(url: string): Route | undefined {
   }
   const queryAt = url.indexOf("?");
   return BY_PATH.get(queryAt < 0 ? url : url.slice(0, queryAt));
+}
+
+export function isChange({ method }: RequestHead): boolean {
+  return method !== "GET" && method !== "HEAD";
 }
 
 /** Whether the node is one of a local cluster that `kv dev` runs. */
