@@ -240,8 +240,7 @@ const ACCEPT_TAGS = { client: 0x17, repair: 0x1e };
 
 /**
  * A tag is the byte that identifies a request on the wire. Every tag has an even number of bits set, so that one
- * flipped bit never turns a request into another. Nothing checks that, so count the bits of a new tag. `decodersByTag`
- * asserts only that no tag is used twice.
+ * flipped bit never turns a request into another.
  */
 const REQUESTS = {
   // From a coordinator to a replica, about one key. `ports/peer-handler.ts` and `ports/sequencer.ts` describe these.
@@ -723,6 +722,7 @@ function decodersByTag(): readonly (Decoder | undefined)[] {
   for (const { decoders } of Object.values(REQUESTS)) {
     for (const [tag, decode] of decoders) {
       assert(byTag[tag] === undefined && !ENVELOPE_TAGS.includes(tag), "a tag has one meaning");
+      assert(tag.toString(2).replaceAll("0", "").length % 2 === 0, "a tag has even parity");
       byTag[tag] = decode;
     }
   }
