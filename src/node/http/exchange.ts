@@ -1,42 +1,30 @@
-import { ServerResponse, type IncomingMessage } from "node:http";
-import { latin1Text } from "../../core/encoding/bytes.ts";
+import type { IncomingMessage } from "node:http";
 import { KvError } from "../../core/errors.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import { parseTraceparent, traceFields } from "../../core/trace-context.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Span, Tracer } from "../../ports/tracing.ts";
 import { challengeHeaders } from "./access/credentials.ts";
 import { OPEN_ACCESS, type RequestAccess } from "./access/request-access.ts";
-import type { BodyBudget } from "./request/body-budget.ts";
-import { isCounted, isQueued, type ClientBytes } from "./request/client-bytes.ts";
-import type { HttpResponder } from "./response/http-responder.ts";
-import type { HttpDates } from "./response/http-dates.ts";
-import { PROBLEM_TYPE, problemBody, problemHeaders } from "./response/problem.ts";
-import { Timing, traceparentOf } from "./request/trace.ts";
-import { ResponseStream } from "./response/response-stream.ts";
-import { closeLingering } from "./lingering-close.ts";
-import { expectsContinue, type RequestHead } from "./request/request-head.ts";
 import { BufferedRequest } from "./direct/buffered-request.ts";
-import type { Instant } from "../../ports/clock.ts";
+import type { BodyBudget } from "./request/body-budget.ts";
+import type { ClientBytes } from "./request/client-bytes.ts";
 import type { RequestArrival } from "./request/relayed-client.ts";
 import { RequestDelay } from "./request/request-delay.ts";
-import type { SendTimes } from "./request/send-times.ts";
-
-/** A body up to this size is copied behind the headers, and both are sent in one write; see `writeBody`. */
-const SINGLE_WRITE_BYTES_MAX = 16 * 1024;
-/**
- * A stored value may be untrusted HTML. These headers stop a browser from running its scripts or loading its resources,
- * and stop other origins from loading it as an image or script.
- */
-export const VALUE_SECURITY_HEADERS: readonly string[] = Object.entries({
-  "X-Content-Type-Options": "nosniff",
-  "Content-Security-Policy": "sandbox; default-src 'none'",
-  "Cross-Origin-Resource-Policy": "same-origin",
-}).flat();
+import { expectsContinue, type RequestHead } from "./request/request-head.ts";
+import { Timing, traceparentOf } from "./request/trace.ts";
+import { PROBLEM_TYPE, problemBody, problemHeaders } from "./response/problem.ts";
+import type { ResponseStream } from "./response/response-stream.ts";
+import {
+  ResponseWriter,
+  type RespondedRequest,
+  type ResponseOptions,
+} from "./response/response-writer.ts";
 
 /**
  * How far a request and its response have got. A response counts from when its headers are written, even if they are
- * still queued; `Exchange.isSent` says whether all of it has left.
+ * still queued; `ResponseWriter.isSent` says whether all of it has left.
  *
  *                         no response yet   response written
  *     request incomplete  awaits-body       responded-early
@@ -48,14 +36,15 @@ type Progress = "awaits-body" | "in-progress" | "responded-early" | "responded";
  * One HTTP request and its response, as the routes see them. It hides which of the two parsers read the request: the
  * fast path, whose `BufferedRequest` has its whole body, or node:http, whose body is a stream.
  *
- * It also does what every response needs: it adds the common headers, checks again that the user may see the result of
- * a read, and turns errors into problem documents (RFC 9457).
+ * It also checks again that the user may see the result of a read, and turns errors into problem documents (RFC 9457).
+ * Its `ResponseWriter` does the writing.
  *
  * An exchange ends with `respond` or `openStream` (the handler's result), `fail` (the handler threw), or `refuse` (the
  * server gives up on a malformed or slow request while the handler still waits for it).
  */
-export class Exchange {
+export class Exchange implements RespondedRequest {
   readonly request: RequestHead;
+  readonly response: ResponseWriter;
   readonly requestId: string;
   /** A lower bound on when the client sent the request ({@link SendTimes}). */
   readonly sentAfter: Instant;
@@ -70,7 +59,6 @@ export class Exchange {
   access: RequestAccess = OPEN_ACCESS;
   /** The name of the user who was authenticated when the request began. */
   user: string | undefined;
-  securityHeaders = VALUE_SECURITY_HEADERS;
   /**
    * With the header `Quorate-Mirror`, a client demands the site that accepts the mirror's writes. This is set for such
    * a request, and returns an error if this site does not accept them now.
@@ -83,52 +71,35 @@ export class Exchange {
   bodyBudget: BodyBudget | undefined;
   /** Undefined for a `BufferedRequest`. */
   readonly #incoming: IncomingMessage | undefined;
-  readonly #response: HttpResponder;
-  readonly #nodeClosesConnection: () => boolean;
-  readonly #sendTimes: SendTimes;
   readonly #arrival: RequestArrival;
-  readonly #dates: HttpDates;
-  readonly #corsHeaders: readonly string[];
   /** The request has no body, or the body has been read completely. */
   #hasWholeBody: boolean;
   #isExemptFromBudget = false;
-  #isLastOnConnection: boolean;
-  #stream: ResponseStream | "unopened" | "ends-when-opened" = "unopened";
   #isRefused = false;
-  /** For the span. */
-  #errorCode: string | undefined;
 
-  constructor(opts: {
-    request: IncomingMessage | BufferedRequest;
-    response: HttpResponder;
-    requestId: string;
-    /** Called when the response starts. True, for example, in a drain, so that the client reconnects elsewhere. */
-    nodeClosesConnection: () => boolean;
-    clientBytes: ClientBytes;
-    sendTimes: SendTimes;
-    dates: HttpDates;
-    corsHeaders: readonly string[];
-    arrival: RequestArrival;
-  }) {
+  constructor(
+    opts: ResponseOptions & {
+      request: IncomingMessage | BufferedRequest;
+      requestId: string;
+      clientBytes: ClientBytes;
+      arrival: RequestArrival;
+    },
+  ) {
     const { arrival, request } = opts;
     this.request = request;
     this.#incoming = request instanceof BufferedRequest ? undefined : request;
     this.#hasWholeBody = this.#incoming === undefined;
+    this.response = new ResponseWriter(this, opts);
     // After a request that offers an upgrade, node:http drops the bytes that arrived with it and reports no parse error
     // in the next request. The client would wait for a response that never comes.
-    this.#isLastOnConnection = this.#incoming?.headers.upgrade !== undefined;
+    if (this.#incoming?.headers.upgrade !== undefined) this.response.closeAfterwards();
     this.requestId = opts.requestId;
     this.traceparent = traceparentOf(request);
-    this.#response = opts.response;
-    this.#nodeClosesConnection = opts.nodeClosesConnection;
     this.clientBytes = opts.clientBytes;
-    this.#sendTimes = opts.sendTimes;
     this.#arrival = arrival;
     this.receivedAt = arrival.receivedAt;
     this.sentAfter = arrival.sentAfter;
     this.delay = new RequestDelay(arrival, opts.sendTimes);
-    this.#dates = opts.dates;
-    this.#corsHeaders = opts.corsHeaders;
   }
 
   /** Starts the request's span. It names the route, because the path contains the key. */
@@ -148,13 +119,12 @@ export class Exchange {
   // The state of the request and its connection.
 
   get progress(): Progress {
-    if (this.#response.headersSent)
-      return this.#isRequestComplete ? "responded" : "responded-early";
-    return this.#isRequestComplete ? "in-progress" : "awaits-body";
+    if (this.response.hasStarted) return this.isRequestComplete ? "responded" : "responded-early";
+    return this.isRequestComplete ? "in-progress" : "awaits-body";
   }
 
   /** `request.complete` becomes true only a moment after node:http has handed over the last byte. */
-  get #isRequestComplete(): boolean {
+  get isRequestComplete(): boolean {
     return this.#hasWholeBody || this.incoming.complete;
   }
 
@@ -163,21 +133,12 @@ export class Exchange {
     return this.#isRefused;
   }
 
-  /** The whole response has been handed to the operating system. */
-  get isSent(): boolean {
-    return this.#response.writableFinished;
-  }
-
-  onceSent(then: () => void): void {
-    this.#response.once("finish", then);
-  }
-
   /**
    * Whether this pipelined request may start before the previous one has its response. Only reads may overlap (RFC
    * 9112, section 9.3.2), because a client expects a write and the request after it to take effect in order.
    */
   mayOverlap(before: Exchange): boolean {
-    return before.isSent || (before.hasBegun && before.isRead && this.isRead);
+    return before.response.isSent || (before.hasBegun && before.isRead && this.isRead);
   }
 
   get isRead(): boolean {
@@ -234,7 +195,7 @@ export class Exchange {
   // The request body.
 
   sendContinue(): void {
-    if (expectsContinue(this.request)) this.serverResponse.writeContinue();
+    if (expectsContinue(this.request)) this.response.serverResponse.writeContinue();
   }
 
   /** @param length 0 if unknown. @returns undefined unless exactly the whole body is buffered; read the stream then */
@@ -279,11 +240,6 @@ export class Exchange {
     this.#isExemptFromBudget = true;
   }
 
-  /** Closes the connection after this response, for example because the input after this request is invalid. */
-  closeAfterwards(): void {
-    this.#isLastOnConnection = true;
-  }
-
   /**
    * Sends the response.
    * @param headers flat name-value pairs; length, ids, timing and connection are added
@@ -298,10 +254,7 @@ export class Exchange {
       this.checkSite();
     }
     if (body !== undefined && this.#needsResponseBudget(body)) this.checkResponseBudget();
-    if (!this.#isRequestComplete) this.#discardBody();
-    this.#writeHead(status, headers, body);
-    if (body === undefined || this.request.method === "HEAD") this.#response.end();
-    else this.writeBody(body);
+    this.response.send(status, headers, body);
   }
 
   /**
@@ -310,120 +263,13 @@ export class Exchange {
    */
   #needsResponseBudget(body: Uint8Array | string): boolean {
     if (this.#isExemptFromBudget || this.request.method !== "GET") return false;
-    return isCounted(body.length, this.#response);
+    return this.response.isCounted(body.length);
   }
 
-  /** For a response that is sent while the client may still be sending the body. */
-  #discardBody(): void {
-    const { incoming } = this;
-    incoming.removeAllListeners("data");
-    incoming.resume();
-    // node:http calls this after the last response of a connection, and has no option for a lingering close.
-    const { socket } = incoming;
-    socket.destroySoon = (): void => closeLingering(socket);
-  }
-
-  #writeHead(status: number, headers: string[], body?: Uint8Array | string): void {
-    headers.push("KV-Request-Id", this.requestId, "Server-Timing", this.timing.text());
-    // node:http's cached date can be slightly old, and Last-Modified must not be later than Date.
-    headers.push("Date", this.#dates.now());
-    if (this.traceparent !== undefined) headers.push("traceparent", this.traceparent);
-    this.#prepareConnection(headers);
-    if (this.#corsHeaders.length > 0) headers.push(...this.#corsHeaders);
-    if (body !== undefined) {
-      headers.push(...this.securityHeaders);
-      const length = typeof body === "string" ? Buffer.byteLength(body) : body.length;
-      headers.push("Content-Length", String(length));
-    }
-    this.#response.writeHead(status, headers);
-    if (this.span !== undefined) this.#endSpan(this.span, status);
-  }
-
-  /** Starts a response that already has the common headers. Check {@link isRefused} first. */
-  writeVerbatimHead(status: number, headers: string[]): void {
-    if (!this.#isRequestComplete) {
-      // The rest of the request is discarded, so the connection cannot be reused.
-      this.#isLastOnConnection = true;
-      this.#discardBody();
-    }
-    this.#prepareConnection(headers);
-    this.#response.writeHead(status, headers);
-  }
-
-  /** Notes the time for the next request's {@link sentAfter}, and tells the client if there can be no next request. */
-  #prepareConnection(headers: string[]): void {
-    this.#sendTimes.responding(this.request.socket);
-    if (this.#isLastOnConnection || this.#nodeClosesConnection())
-      headers.push("Connection", "close");
-  }
-
-  /** By OpenTelemetry's conventions, a status below 500 is not an error of the server. */
-  #endSpan(span: Span, status: number): void {
-    span.set({ "http.response.status_code": status });
-    if (this.#errorCode !== undefined) span.set({ "quorate.error_code": this.#errorCode });
-    span.end(status >= 500 ? (this.#errorCode ?? String(status)) : undefined);
-  }
-
-  /**
-   * Writes a short binary or ASCII body as latin1 text, which node:http concatenates with the headers. Corking and writing
-   * before `end` sends both in one plain write; `end(text)` would add an empty chunk and need a writev.
-   */
-  writeBody(body: Uint8Array | string): void {
-    const isText = typeof body === "string";
-    if (body.length > SINGLE_WRITE_BYTES_MAX || (isText && Buffer.byteLength(body) > body.length)) {
-      this.#response.end(body);
-      this.clientBytes.holdUnsent(this.#response, this.request.socket, this.user);
-      return;
-    }
-    this.#response.cork();
-    this.#response.write(isText ? body : latin1Text(body), "latin1");
-    this.#response.uncork();
-    this.#response.end();
-    if (isQueued(this.#response))
-      this.clientBytes.holdUnsent(this.#response, this.request.socket, this.user);
-  }
-
-  // Streamed responses.
-
-  /**
-   * Starts a streamed response.
-   * @param headers as for {@link respond}
-   */
+  /** Starts a streamed response. @param headers as for {@link respond} */
   openStream(headers: string[]): ResponseStream {
-    if (!this.#isRefused) {
-      this.#writeHead(200, [...headers, ...VALUE_SECURITY_HEADERS]);
-      this.serverResponse.flushHeaders();
-    }
-    const stream = new ResponseStream(this.serverResponse, {
-      socket: this.request.socket,
-      clientBytes: this.clientBytes,
-      user: this.user,
-    });
-    if (this.#stream === "ends-when-opened") stream.end();
-    this.#stream = stream;
-    return stream;
-  }
-
-  /**
-   * For a node that drains. Ends a streamed response, which would otherwise stay open for as long as the client likes.
-   * A stream that is opened later ends at once.
-   */
-  endStream(): void {
-    if (this.#stream instanceof ResponseStream) this.#stream.end();
-    else this.#stream = "ends-when-opened";
-  }
-
-  /**
-   * For a half-close. Unlike {@link endStream}, it spares a stream that is not open yet: that still sends its first
-   * page, and then sees {@link hasClientClosed}.
-   */
-  endOpenStream(): void {
-    if (this.#stream instanceof ResponseStream) this.#stream.end();
-  }
-
-  get serverResponse(): ServerResponse {
-    if (this.#response instanceof ServerResponse) return this.#response;
-    throw new Error("a buffered request cannot have a streamed response");
+    if (!this.#isRefused) this.response.writeStreamHead(headers);
+    return this.response.openStream();
   }
 
   // Error responses.
@@ -440,8 +286,8 @@ export class Exchange {
       const { requestId, traceparent, span } = this;
       log.error({ err: error, requestId, traceparent, ...traceFields(span, traceparent) }, "bug");
     }
-    if (this.#response.headersSent) this.#response.destroy();
-    else if (this.#isRequestComplete) this.#respondWithProblem(known);
+    if (this.response.hasStarted) this.response.destroy();
+    else if (this.isRequestComplete) this.#respondWithProblem(known);
     else {
       // Wait one event loop turn, so that a body that arrived with the headers is parsed and the connection can stay
       // open.
@@ -467,14 +313,14 @@ export class Exchange {
     const cause = siteError ?? raised;
     // `inDoubt` changes the error's outcome to `unknown`.
     const error = this.#isRetriedWrite ? inDoubt(cause) : cause;
-    this.#errorCode = error.code;
+    this.response.errorCode = error.code;
     const headers = [...problemHeaders(error), "Content-Type", PROBLEM_TYPE];
     if (error.code === "unauthenticated") headers.push(...challengeHeaders(this.request.headers));
     const body = problemBody(error, this.requestId);
     // The rest of this request is discarded, so the connection cannot be reused.
-    if (!this.#isRequestComplete) this.#isLastOnConnection = true;
+    if (!this.isRequestComplete) this.response.closeAfterwards();
     // After a mirror's failover, DNS or a load balancer may send a new connection to the site that accepts writes.
-    if (error.code === "bucket-read-only") this.#isLastOnConnection = true;
+    if (error.code === "bucket-read-only") this.response.closeAfterwards();
     this.respond(error.status, headers, body);
   }
 

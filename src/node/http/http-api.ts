@@ -29,8 +29,7 @@ const LATE_CHECK_MS = 500;
 /** Maximum pipelined requests per connection that wait for earlier responses. */
 const PIPELINED_MAX = 128;
 
-export interface HttpApiOptions
-  extends HandlerOptions, SheddingOptions {
+export interface HttpApiOptions extends HandlerOptions, SheddingOptions {
   readonly address: Address;
   readonly clientConnectionsMax: number;
   readonly clientBytesMax: number;
@@ -151,13 +150,13 @@ export class HttpApi {
     if (this.#draining) {
       // For a relayed request, the worker closes the client's connection. Only a streamed response must be ended here.
       if (relayed === undefined) this.#closeAfter(exchange);
-      else exchange.endStream();
+      else exchange.response.endStream();
     }
     // Only pipelined reads may overlap. A write and the request after it must take effect in order.
     if (before === undefined || exchange.mayOverlap(before)) this.#handler.begin(exchange);
     else {
       const endWait = exchange.delay.beginClientWait();
-      before.onceSent(() => {
+      before.response.onceSent(() => {
         endWait();
         // The previous response may have closed the connection.
         if (request.socket.writable) this.#handler.begin(exchange);
@@ -243,7 +242,7 @@ export class HttpApi {
     const { refused } = this.#modules.telemetry.metrics;
     this.#server.setTimeout(stuckMsOf(this.#options), (socket) => {
       // An idle connection ends here too, but is not counted as refused.
-      if (this.#connections.get(socket)?.isSent === false) {
+      if (this.#connections.get(socket)?.response.isSent === false) {
         refused.with("clientRequestTimeoutMs").add();
       }
       socket.destroy();
@@ -291,7 +290,7 @@ export class HttpApi {
     // TLS sockets do not allow it by default.
     socket.allowHalfOpen = true;
     // A streamed response ends when the client half-closes. Other responses are still sent.
-    socket.once("end", () => this.#connections.get(socket)?.endOpenStream());
+    socket.once("end", () => this.#connections.get(socket)?.response.endOpenStream());
     socket.once("close", () => {
       this.#connections.delete(socket);
       this.#workerConnections.delete(socket);
@@ -383,11 +382,11 @@ export class HttpApi {
     this.#handshakes?.end();
     for (const [socket, newest] of this.#connections) {
       // A worker's connection stays open, because the worker may still have requests to relay.
-      if (this.#workerConnections.has(socket)) newest?.endStream();
-      else if (newest === undefined || newest.isSent) socket.destroy();
+      if (this.#workerConnections.has(socket)) newest?.response.endStream();
+      else if (newest === undefined || newest.response.isSent) socket.destroy();
       else {
         this.#closeAfter(newest);
-        newest.endStream();
+        newest.response.endStream();
       }
     }
     // A worker has no listener that would wait for its connections.
@@ -402,7 +401,7 @@ export class HttpApi {
   /** Closes the connection after this response, which may lack `Connection: close` if it started before the drain. */
   #closeAfter(exchange: Exchange): void {
     const { socket } = exchange.request;
-    exchange.onceSent(() => {
+    exchange.response.onceSent(() => {
       if (this.#connections.get(socket) === exchange) socket.destroySoon();
     });
   }
@@ -422,10 +421,6 @@ export class HttpApi {
 function discard(request: IncomingMessage | BufferedRequest): void {
   if (request instanceof IncomingMessage) request.resume();
 }
-
-
-
-
 
 /**
  * The longest time for a request to arrive and be executed. If a connection is inactive for this long, its client is

@@ -1,6 +1,7 @@
 import type { Socket } from "node:net";
 import { KvError } from "../../core/errors.ts";
-import { VALUE_SECURITY_HEADERS, type Exchange } from "./exchange.ts";
+import { VALUE_SECURITY_HEADERS } from "./response/response-writer.ts";
+import type { Exchange } from "./exchange.ts";
 import { closeLingering } from "./lingering-close.ts";
 import { PROBLEM_TYPE, problemBody } from "./response/problem.ts";
 
@@ -47,12 +48,12 @@ export class ParseErrors {
     }
     if (progress === "in-progress") {
       // Its response will have `Connection: close`.
-      newest.closeAfterwards();
+      newest.response.closeAfterwards();
       return undefined;
     }
-    if (!newest.isSent) {
+    if (!newest.response.isSent) {
       // Its response is queued with the headers already written, so the only signal left is to close the connection.
-      newest.onceSent(() => closeLingering(socket));
+      newest.response.onceSent(() => closeLingering(socket));
       return undefined;
     }
     if (progress === "responded-early") {

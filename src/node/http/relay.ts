@@ -194,7 +194,7 @@ export class RelayClient {
 
 /** Passes the member's response on to the client. Without `body`, it is streamed. */
 function respond(exchange: Exchange, response: IncomingMessage, body?: Uint8Array): void {
-  if (response.headers.connection === "close") exchange.closeAfterwards();
+  if (response.headers.connection === "close") exchange.response.closeAfterwards();
   if (exchange.isRefused) {
     if (body === undefined) response.destroy();
     return;
@@ -202,11 +202,14 @@ function respond(exchange: Exchange, response: IncomingMessage, body?: Uint8Arra
   if ((body?.length ?? 0) > UNCOUNTED_BYTES_MAX && exchange.isRead) exchange.checkResponseBudget();
   // Stop forwarding the request's body, which is no longer wanted.
   if (exchange.request instanceof IncomingMessage) exchange.request.unpipe().resume();
-  exchange.writeVerbatimHead(response.statusCode ?? 500, withoutHopByHop(response.rawHeaders));
-  if (body !== undefined) return exchange.writeBody(body);
-  if (!response.complete) exchange.serverResponse.flushHeaders();
+  exchange.response.writeVerbatimHead(
+    response.statusCode ?? 500,
+    withoutHopByHop(response.rawHeaders),
+  );
+  if (body !== undefined) return exchange.response.writeBody(body);
+  if (!response.complete) exchange.response.serverResponse.flushHeaders();
   // After a failure on either side, both are destroyed.
-  pipeline(response, exchange.serverResponse, () => {});
+  pipeline(response, exchange.response.serverResponse, () => {});
 }
 
 function closeOf(outgoing: ClientRequest | undefined): Promise<void> | undefined {

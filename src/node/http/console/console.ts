@@ -102,7 +102,7 @@ async function respondWithFile(exchange: Exchange, file: ConsoleFile): Promise<v
   const body = coding === undefined ? file.content : await file.coded(coding);
   headers.push("Content-Type", file.type);
   if (coding !== undefined) headers.push("Content-Encoding", coding);
-  exchange.securityHeaders = CONSOLE_SECURITY_HEADERS;
+  exchange.response.securityHeaders = CONSOLE_SECURITY_HEADERS;
   // Skip the node's limit on the memory of unsent responses: all of these share the same cached bytes.
   exchange.exemptFromBudget();
   exchange.respond(200, headers, body);

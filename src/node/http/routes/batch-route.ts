@@ -93,7 +93,7 @@ export async function handleBatch(exchange: Exchange, modules: RouteModules): Pr
   // A read-only bucket is a mirror of one in another cluster. After a failover between them, a new connection may reach
   // the cluster that accepts writes.
   if (responses.some((one) => one.kind === "failed" && one.error.code === "bucket-read-only"))
-    exchange.closeAfterwards();
+    exchange.response.closeAfterwards();
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
   // How many operations of a batch this node starts at once. Clients size their batches by it.
   headers.push("KV-Batch-Concurrency", String(BATCH_ITEMS_MAX));

@@ -37,11 +37,11 @@ export async function handleDev(
       );
     }
     if (workers !== undefined)
-      exchange.onceSent(() => setTimeout(() => workers.killOne(), KILL_DELAY_MS));
+      exchange.response.onceSent(() => setTimeout(() => workers.killOne(), KILL_DELAY_MS));
   } else {
     // An action that would kill or pause this node is deferred until the response has been sent.
     const runDeferred = await dev.act(id, action);
-    exchange.onceSent(runDeferred);
+    exchange.response.onceSent(runDeferred);
   }
   exchange.respond(204, []);
 }
