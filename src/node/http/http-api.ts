@@ -16,7 +16,7 @@ import { ParseErrors } from "./parse-errors.ts";
 import { openRelayServer } from "./relay.ts";
 import { RequestHandler, type HandlerOptions, type HandlerModules } from "./request-handler.ts";
 import { ClientBytes } from "./request/client-bytes.ts";
-import { requestIdOf } from "./request/parameters.ts";
+import { requestIdOf } from "./request/headers.ts";
 import { arrivalOf, RELAYED_CLIENTS } from "./request/relayed-client.ts";
 import { SendTimes, type SharedArrival } from "./request/send-times.ts";
 import { HttpDates } from "./response/http-dates.ts";

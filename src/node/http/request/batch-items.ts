@@ -16,7 +16,8 @@ import type { Content } from "../../../core/version/version.ts";
 import type { BatchItem, RequestArrival, Traced } from "../../../ports/operations.ts";
 import { checkLeaseCondition, parseCondition } from "./conditions.ts";
 import { checkContentHeader } from "../../../core/version/content-header.ts";
-import { parseAttempt, parseInteger, parseQuery, type Parameters } from "./parameters.ts";
+import { parseAttempt } from "./headers.ts";
+import { parseInteger, parseQuery, type Parameters } from "./parameters.ts";
 import { touchOf, incrementOf, type Attempts } from "./updates.ts";
 import {
   alternatives,

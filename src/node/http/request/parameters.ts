@@ -1,19 +1,17 @@
 import type { Durability } from "../../../core/buckets/bucket.ts";
 import { integerOf } from "../../../core/encoding/integer-text.ts";
 import { KvError, excerpt } from "../../../core/errors.ts";
-import { KEY_BYTES_MAX, parseWriteId, type Key, type WriteId } from "../../../core/ids.ts";
+import { KEY_BYTES_MAX, type Key } from "../../../core/ids.ts";
+import { isKeyOperation, KEY_OPERATIONS, type KeyOperation } from "../../../core/key-operations.ts";
 import { DELIMITER_BYTES_MAX } from "../../../core/listing/folders.ts";
+import { PARTITION_COUNT, type ListShard } from "../../../core/partition.ts";
 import { TTL_FORM, ttlSecondsOf } from "../../../core/version/ttl-text.ts";
-import { checkContentHeader } from "../../../core/version/content-header.ts";
 import { DEBUG_SECONDS_MAX, debugSecondsOf } from "../../../ports/debug.ts";
 import { LIST_LIMIT_MAX, type QuorumChoice } from "../../../ports/operations.ts";
 import { queryBytes } from "./target.ts";
-import type { RequestHead } from "./request-head.ts";
-import { isKeyOperation, KEY_OPERATIONS, type KeyOperation } from "../../../core/key-operations.ts";
-import { PARTITION_COUNT, type ListShard } from "../../../core/partition.ts";
 
-// Parses the query parameters and the KV-* headers of all routes. Each kind of request has a list of the parameters
-// that it takes, and any other is rejected, so that a misspelt one is never silently ignored.
+// Parses the query parameters of all routes. Each kind of request has a list of the parameters that it takes, and any
+// other is rejected, so that a misspelt one is never silently ignored.
 
 /** The query parameters of all routes. Those that a request does not take have their defaults. */
 export interface Parameters {
@@ -132,22 +130,6 @@ const QUERY_NAMES = {
   recent: ["since", "after", "timeout"],
   plain: [],
 } as const;
-/**
- * The known KV headers; any other is rejected, never ignored. A client may send the same set with every request, and
- * they have no effect where they do not apply. A batch is the exception: it has no session and takes contexts per
- * operation, so it must not appear to honour these headers.
- */
-const KV_HEADERS = {
-  any: new Set([
-    "kv-request-id",
-    "kv-session",
-    "kv-write-id",
-    "kv-attempt",
-    "kv-context",
-    "kv-after",
-  ]),
-  batch: new Set(["kv-request-id", "kv-write-id", "kv-attempt"]),
-} as const satisfies Readonly<Record<string, ReadonlySet<string>>>;
 /** For the booleans that people mistake for durations. */
 const DURATION_ADVICE: ReadonlyMap<string, string> = new Map([
   ["wait", ": use timeout to set how long to wait"],
@@ -158,8 +140,6 @@ const DURATION_ADVICE: ReadonlyMap<string, string> = new Map([
  * duration, and would replace the key's value with one that has already expired.
  */
 const EXPIRES_BY_MIN = 100_000_000_000;
-const ATTEMPT_MAX = 1_000;
-const REQUEST_ID = /^[A-Za-z0-9._:-]{1,64}$/;
 /** The `version` of a sibling: the writer's id, a hyphen, and the timestamp. */
 const DOT = /^[0-9a-f]{24}-[0-9a-z]{1,11}$/;
 
@@ -427,77 +407,12 @@ function parseDurability(text: string | undefined): Durability | undefined {
   throw new KvError("parameter-invalid", `durability must be sync or async, not ${excerpt(text)}`);
 }
 
-/** @throws KvError `header-invalid` for a KV header that is not known here */
-export function checkKvHeaders(request: RequestHead, kind: keyof typeof KV_HEADERS = "any"): void {
-  const known: ReadonlySet<string> = KV_HEADERS[kind];
-  const raw = request.rawHeaders;
-  for (let i = 0; i < raw.length; i += 2) {
-    const name = raw[i] ?? "";
-    if (!mayBeKvHeader(name)) continue;
-    const lower = name.toLowerCase();
-    if (lower.startsWith("kv-") && !known.has(lower)) {
-      throw new KvError("header-invalid", `this request does not take the header ${excerpt(name)}`);
-    }
-  }
-}
 
-/** Whether the name begins with "k?-" or "K?-". This saves making a lower-case copy of every name. */
-function mayBeKvHeader(name: string): boolean {
-  return name.length >= 3 && (name.charCodeAt(0) | 0x20) === 0x6b && name.charCodeAt(2) === 0x2d;
-}
 
-/**
- * A client that resumes an upload sends only the rest of a value, which would replace the whole value.
- * @throws KvError `header-invalid`
- */
-export function rejectPartialWrite({ headers }: RequestHead): void {
-  if (headers["content-range"] !== undefined) {
-    throw new KvError("header-invalid", "Content-Range is not supported: send the complete value");
-  }
-}
 
-/** The client's request id, if it is valid. It appears in the response and in log lines. */
-export function requestIdOf(request: RequestHead): string | undefined {
-  const header = request.headers["kv-request-id"];
-  return typeof header === "string" && REQUEST_ID.test(header) ? header : undefined;
-}
 
-export function writeIdOf(request: RequestHead): WriteId | undefined {
-  const header = request.headers["kv-write-id"];
-  return header === undefined ? undefined : parseWriteId(String(header));
-}
 
-/** The causal context: what the client has seen of the key. The coordinator checks whether the token is valid. */
-export function contextOf(request: RequestHead): string | undefined {
-  const header = request.headers["kv-context"];
-  return header === undefined ? undefined : String(header);
-}
 
-/** The session token: what the client has seen so far, of any key. */
-export function sessionOf(request: RequestHead): string | undefined {
-  const header = request.headers["kv-session"];
-  return header === undefined ? undefined : String(header);
-}
 
-/** Which attempt of a write this is, by the client's count. A retry has a number above 1. */
-export function attemptOf(request: RequestHead): number {
-  const header = request.headers["kv-attempt"];
-  return header === undefined ? 1 : parseAttempt("KV-Attempt", String(header));
-}
 
-/** @throws KvError `header-invalid` */
-export function parseAttempt(name: string, text: string): number {
-  const attempt = Number(text);
-  if (/^[1-9]\d{0,3}$/.test(text) && attempt <= ATTEMPT_MAX) return attempt;
-  throw new KvError("header-invalid", `${name} must be a whole number from 1 to ${ATTEMPT_MAX}`);
-}
 
-/** A header that is stored with the value. */
-export function contentHeaderOf(
-  request: RequestHead,
-  name: "content-type" | "content-encoding",
-): string | undefined {
-  const header = request.headers[name];
-  if (header !== undefined) checkContentHeader(name, header);
-  return header;
-}

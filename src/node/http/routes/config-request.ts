@@ -7,7 +7,8 @@ import { traceFields } from "../../../core/trace-context.ts";
 import { readBody } from "../request-body.ts";
 import { checkDigests } from "../request/digests.ts";
 import type { Exchange } from "../exchange.ts";
-import { checkKvHeaders, parseQuery, type Parameters } from "../request/parameters.ts";
+import { checkKvHeaders } from "../request/headers.ts";
+import { parseQuery, type Parameters } from "../request/parameters.ts";
 import { splitTarget } from "../request/target.ts";
 import type { RouteModules } from "./route.ts";
 

@@ -13,7 +13,8 @@ import { MEASUREMENTS_MAX, sumOfCounts, type KeyCount } from "../../io/debug/hot
 import { mergeProfiles } from "../../io/debug/merge-profiles.ts";
 import { BOUNDS_MS, difference } from "../../io/traffic/request-counts.ts";
 import type { Exchange } from "../exchange.ts";
-import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
+import { checkKvHeaders } from "../request/headers.ts";
+import { parseQuery } from "../request/parameters.ts";
 import { splitTarget } from "../request/target.ts";
 import { keyJson } from "../response/key-json.ts";
 import { checkNoParameters } from "./node-routes.ts";

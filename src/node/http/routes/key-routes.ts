@@ -28,17 +28,8 @@ import { isExplainRequest, explainKey } from "./explain-route.ts";
 import type { HttpDates } from "../response/http-dates.ts";
 import { REPLAYED_HEADER } from "../response/replayed-header.ts";
 import { keyNotFound } from "../response/key-not-found.ts";
-import {
-  attemptOf,
-  checkKvHeaders,
-  rejectPartialWrite,
-  contentHeaderOf,
-  contextOf,
-  parseQuery,
-  sessionOf,
-  writeIdOf,
-  type Parameters,
-} from "../request/parameters.ts";
+import { attemptOf, checkKvHeaders, rejectPartialWrite, contentHeaderOf, contextOf, sessionOf, writeIdOf } from "../request/headers.ts";
+import { parseQuery, type Parameters } from "../request/parameters.ts";
 import { incrementOf, touchOf } from "../request/updates.ts";
 import {
   isConflict,

@@ -4,10 +4,10 @@ import {
   attemptOf,
   checkKvHeaders,
   contentHeaderOf,
-  parseQuery,
   requestIdOf,
   writeIdOf,
-} from "../../../../../src/node/http/request/parameters.ts";
+} from "../../../../../src/node/http/request/headers.ts";
+import { parseQuery } from "../../../../../src/node/http/request/parameters.ts";
 import { forAll } from "../../../core/support/for-all.ts";
 import { outcomeOf, thrownBy } from "../../../core/support/outcome.ts";
 import { requestWith } from "../request-with.ts";
