@@ -7,7 +7,7 @@ import type { Telemetry } from "../../../ports/telemetry.ts";
 /**
  * Leases have a token bucket of their own, so that a burst of other requests does not cost a user its locks. Not every
  * client marks its locks as leases, so unmarked requests that may renew or release one share that bucket, at a lower
- * priority. The highest priority comes first, and `allowanceOf` in `routes/key-routes.ts` says which request gets
+ * priority. The highest priority comes first, and `allowanceOf` in `routes/key-writes.ts` says which request gets
  * which.
  */
 const LEASE_PRIORITIES = ["renewal", "release-or-ttl", "conditional-delete"] as const;

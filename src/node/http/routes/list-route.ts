@@ -12,7 +12,7 @@ import { checkKvHeaders, sessionOf } from "../request/headers.ts";
 import { parseQuery } from "../request/parameters.ts";
 import { keyJson, textOf } from "../response/key-json.ts";
 import { listBody } from "../response/list-body.ts";
-import { quorumText } from "./key-routes.ts";
+import { quorumText } from "../response/key-headers.ts";
 import { addValue, metadataJson, type EntryJson } from "../response/value-json.ts";
 import { parseListTarget } from "../request/target.ts";
 import { countRefused } from "../overload/refusals.ts";
