@@ -71,35 +71,6 @@ export interface Parameters {
 /** `all`: what each replica stores; `placement`: which members are the replicas, without querying them. */
 type ExplainChoice = "all" | "placement";
 
-const DEFAULTS: Parameters = {
-  r: undefined,
-  w: undefined,
-  timeoutMs: undefined,
-  durability: undefined,
-  ttlSeconds: undefined,
-  removesTtl: false,
-  increment: undefined,
-  min: undefined,
-  max: undefined,
-  version: undefined,
-  explain: undefined,
-  wait: false,
-  lease: false,
-  since: undefined,
-  prefix: undefined,
-  from: undefined,
-  start: undefined,
-  end: undefined,
-  reverse: false,
-  limit: undefined,
-  cursor: undefined,
-  after: undefined,
-  values: false,
-  metadata: false,
-  dead: false,
-  acceptDataLoss: false,
-  seconds: undefined,
-};
 /** The query parameters of each kind of request, except the key operations, which have theirs in `KEY_OPERATIONS`. */
 const QUERY_NAMES = {
   explain: ["explain", "timeout"],
@@ -144,6 +115,8 @@ const EXPIRES_BY_MIN = 100_000_000_000;
 const DOT = /^[0-9a-f]{24}-[0-9a-z]{1,11}$/;
 
 type RequestKind = KeyOperation | keyof typeof QUERY_NAMES;
+
+const DEFAULTS = parametersOf("", "plain");
 
 /** The latest query of each kind, parsed. It is usually repeated, because a client sends the same timeout each time. */
 const lastQueries = new Map<RequestKind, { readonly query: string; readonly parsed: Parameters }>();
@@ -215,13 +188,11 @@ function splitQuery(query: string, kind: RequestKind): ReadonlyMap<string, strin
     if (pair === "") continue;
     const [name = "", value = "", ...rest] = pair.split("=");
     if (!allowed.includes(name) || rest.length > 0) {
-      throw new KvError(
-        "parameter-invalid",
+      throw invalid(
         `the query parameter ${excerpt(pair)} is not accepted: this request takes ${allowed.join(", ") || "no parameters"}`,
       );
     }
-    if (values.has(name))
-      throw new KvError("parameter-invalid", `the query parameter '${name}' is given twice`);
+    if (values.has(name)) throw invalid(`the query parameter '${name}' is given twice`);
     values.set(name, value);
   }
   return values;
@@ -231,8 +202,7 @@ function parseSeconds(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   const seconds = debugSecondsOf(text);
   if (seconds !== undefined) return seconds;
-  throw new KvError(
-    "parameter-invalid",
+  throw invalid(
     `seconds must be a number from 0.001 to ${DEBUG_SECONDS_MAX}, not ${excerpt(text)}`,
   );
 }
@@ -249,18 +219,14 @@ function parseFlag(name: string, text = "false"): boolean {
   if (text === "false" || text === "False") return false;
   if (text === "true" || text === "True") return true;
   const advice = DURATION_ADVICE.get(name) ?? "";
-  throw new KvError(
-    "parameter-invalid",
-    `${name} must be true or false, not ${excerpt(text)}${advice}`,
-  );
+  throw invalid(`${name} must be true or false, not ${excerpt(text)}${advice}`);
 }
 
 function parseQuorum(name: string, text: string | undefined): QuorumChoice | undefined {
   if (text === undefined) return undefined;
   if (text === "one" || text === "quorum" || text === "all") return text;
   if (/^[1-9]\d{0,2}$/.test(text)) return Number(text);
-  throw new KvError(
-    "parameter-invalid",
+  throw invalid(
     `${name} must be a number of replicas from 1 to the bucket's n, or 'one', 'quorum' or 'all', not ${excerpt(text)}`,
   );
 }
@@ -268,8 +234,7 @@ function parseQuorum(name: string, text: string | undefined): QuorumChoice | und
 function parseTimeout(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
-  throw new KvError(
-    "parameter-invalid",
+  throw invalid(
     `timeout must be a whole number of milliseconds from 1 to 999999999, not ${excerpt(text)}`,
   );
 }
@@ -278,7 +243,7 @@ function parseTtl(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   const seconds = ttlSecondsOf(text);
   if (seconds !== undefined) return seconds;
-  throw new KvError("parameter-invalid", `ttl must be ${TTL_FORM}, not ${excerpt(text)}`);
+  throw invalid(`ttl must be ${TTL_FORM}, not ${excerpt(text)}`);
 }
 
 /** @throws KvError `parameter-invalid` */
@@ -286,16 +251,14 @@ export function parseInteger(name: string, text: string | undefined): number | u
   if (text === undefined) return undefined;
   const number = integerOf(text);
   if (number !== undefined) return number;
-  throw new KvError(
-    "parameter-invalid",
+  throw invalid(
     `${name} must be an integer from ${Number.MIN_SAFE_INTEGER} to ${Number.MAX_SAFE_INTEGER}, not ${excerpt(text)}`,
   );
 }
 
 function parseVersion(text: string | undefined): string | undefined {
   if (text === undefined || DOT.test(text)) return text;
-  throw new KvError(
-    "parameter-invalid",
+  throw invalid(
     `version must be the version of a sibling from an earlier response, not ${excerpt(text)}`,
   );
 }
@@ -303,8 +266,7 @@ function parseVersion(text: string | undefined): string | undefined {
 function parseExplain(text: string | undefined): ExplainChoice | undefined {
   if (text === "" || text === "true" || text === "True") return "all";
   if (text === undefined || text === "placement") return text;
-  throw new KvError(
-    "parameter-invalid",
+  throw invalid(
     `explain does not take the value ${excerpt(text)}: write ?explain or ?explain=placement`,
   );
 }
@@ -314,10 +276,10 @@ function parseLease(values: ReadonlyMap<string, string>): boolean {
   if (!values.has("lease")) return false;
   if (!parseSwitch("lease", values.get("lease"))) {
     if (!parseSwitch("wait", values.get("wait"))) return false;
-    throw new KvError("parameter-invalid", "wait implies a lease: omit lease=false");
+    throw invalid("wait implies a lease: omit lease=false");
   }
   if (parseTtl(values.get("ttl")) !== undefined) return true;
-  throw new KvError("parameter-invalid", "lease needs a ttl, as in ?lease&ttl=10");
+  throw invalid("lease needs a ttl, as in ?lease&ttl=10");
 }
 
 function checkPermanent(values: ReadonlyMap<string, string>): void {
@@ -325,7 +287,7 @@ function checkPermanent(values: ReadonlyMap<string, string>): void {
     ? "expiresBy"
     : ["lease", "wait"].find((name) => parseSwitch(name, values.get(name)));
   if (other === undefined) return;
-  throw new KvError("parameter-invalid", `${other} cannot be combined with ttl=none`);
+  throw invalid(`${other} cannot be combined with ttl=none`);
 }
 
 /** A lease must last for its whole `ttl`, so it cannot inherit an expiry. */
@@ -333,17 +295,15 @@ function parseKeepTtl(values: ReadonlyMap<string, string>): true | undefined {
   if (!parseSwitch("keepTtl", values.get("keepTtl"))) return undefined;
   const other = ["lease", "wait"].find((name) => parseSwitch(name, values.get(name)));
   if (other === undefined) return true;
-  throw new KvError("parameter-invalid", `${other} starts a new TTL: omit it or keepTtl`);
+  throw invalid(`${other} starts a new TTL: omit it or keepTtl`);
 }
 
 function parseExpiresBy(values: ReadonlyMap<string, string>): number | undefined {
   const ms = parseInteger("expiresBy", values.get("expiresBy"));
   if (ms === undefined) return undefined;
-  if (!values.has("ttl"))
-    throw new KvError("parameter-invalid", "expiresBy takes Unix milliseconds, and needs a ttl");
+  if (!values.has("ttl")) throw invalid("expiresBy takes Unix milliseconds, and needs a ttl");
   if (ms >= EXPIRES_BY_MIN) return ms;
-  throw new KvError(
-    "parameter-invalid",
+  throw invalid(
     `expiresBy must be a Unix time in milliseconds, at least ${EXPIRES_BY_MIN}, not ${ms}: multiply a time in seconds by 1000`,
   );
 }
@@ -353,18 +313,14 @@ function parsePrefix(text: string | undefined): Uint8Array | undefined {
   if (text === undefined) return undefined;
   const bytes = queryBytes(text);
   if (bytes !== undefined && bytes.length <= KEY_BYTES_MAX) return bytes;
-  throw new KvError(
-    "parameter-invalid",
-    `prefix must be at most ${KEY_BYTES_MAX} bytes, percent-encoded`,
-  );
+  throw invalid(`prefix must be at most ${KEY_BYTES_MAX} bytes, percent-encoded`);
 }
 
 function parseDelimiter(text: string | undefined): Uint8Array | undefined {
   if (text === undefined) return undefined;
   const bytes = queryBytes(text);
   if (bytes !== undefined && bytes.length >= 1 && bytes.length <= DELIMITER_BYTES_MAX) return bytes;
-  throw new KvError(
-    "parameter-invalid",
+  throw invalid(
     `delimiter must be 1 to ${DELIMITER_BYTES_MAX} bytes, percent-encoded, as in ?delimiter=/`,
   );
 }
@@ -374,20 +330,14 @@ function parseBound(name: string, text: string | undefined): Key | undefined {
   const bytes = queryBytes(text);
   if (bytes !== undefined && bytes.length >= 1 && bytes.length <= KEY_BYTES_MAX)
     return bytes as Key;
-  throw new KvError(
-    "parameter-invalid",
-    `${name} must be a key: 1 to ${KEY_BYTES_MAX} bytes, percent-encoded`,
-  );
+  throw invalid(`${name} must be a key: 1 to ${KEY_BYTES_MAX} bytes, percent-encoded`);
 }
 
 function parseLimit(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   const limit = Number(text);
   if (/^[1-9]\d{0,3}$/.test(text) && limit <= LIST_LIMIT_MAX) return limit;
-  throw new KvError(
-    "parameter-invalid",
-    `limit must be a whole number from 1 to ${LIST_LIMIT_MAX}, not ${excerpt(text)}`,
-  );
+  throw invalid(`limit must be a whole number from 1 to ${LIST_LIMIT_MAX}, not ${excerpt(text)}`);
 }
 
 function parseShard(text: string | undefined): ListShard | undefined {
@@ -396,23 +346,16 @@ function parseShard(text: string | undefined): ListShard | undefined {
   const [, index = NaN, count = NaN] =
     /^(\d{1,3})(?:\/|%2f)(\d{1,3})$/i.exec(text)?.map(Number) ?? [];
   if (index < count && count <= PARTITION_COUNT) return { index, count };
-  throw new KvError(
-    "parameter-invalid",
+  throw invalid(
     `segment must be INDEX/COUNT, such as 0/16, with an index below the count and a count of at most ${PARTITION_COUNT}, not ${excerpt(text)}`,
   );
 }
 
 function parseDurability(text: string | undefined): Durability | undefined {
   if (text === undefined || text === "sync" || text === "async") return text;
-  throw new KvError("parameter-invalid", `durability must be sync or async, not ${excerpt(text)}`);
+  throw invalid(`durability must be sync or async, not ${excerpt(text)}`);
 }
 
-
-
-
-
-
-
-
-
-
+function invalid(detail: string): KvError {
+  return new KvError("parameter-invalid", detail);
+}
