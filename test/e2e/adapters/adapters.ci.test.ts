@@ -118,8 +118,9 @@ describe.each([
     const users = createKeyv(store, "users");
     await users.set("ada", 2);
     expect(await collect(users.iterator?.(undefined))).toEqual([["ada", 2]]);
-    expect(await collect(cache.iterator?.(undefined)).catch(String)).toEqual(
-      separator === ":" ? expect.stringContaining("create one for each") : [["a", 1]],
+    const entries = await collect(cache.iterator?.(undefined)).catch(String);
+    expect(JSON.stringify(entries)).toMatch(
+      separator === ":" ? /create one for each/ : /^\[\["a",1]]$/,
     );
   });
 

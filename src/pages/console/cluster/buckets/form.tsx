@@ -82,12 +82,7 @@ export function BucketForm({
           </label>
         )}
         {bucket !== undefined && pendingN !== undefined && (
-          <p class="small" role="status">
-            A rebalance is changing n from {bucket.n} to {pendingN}.{" "}
-            {properties.n === bucket.n
-              ? "Saving cancels that change."
-              : `To cancel that change, set n to ${bucket.n}.`}
-          </p>
+          <PendingChange from={bucket.n} to={pendingN} isCancelled={properties.n === bucket.n} />
         )}
         {fields.filter((each) => FIRST.includes(each)).map(field)}
         <details>
@@ -95,18 +90,45 @@ export function BucketForm({
           <div class="stack">{fields.filter((each) => !FIRST.includes(each)).map(field)}</div>
         </details>
         {bucket !== undefined && properties.n !== undefined && properties.n !== bucket.n && (
-          <p class="small soft">
-            Changing n starts a rebalance. The new n takes effect when the rebalance completes;
-            until then you can cancel it.{" "}
-            <button type="button" class="plain" onClick={() => planCopies(bucket.name, properties)}>
-              Preview rebalance
-            </button>
-          </p>
+          <RebalanceNote bucket={bucket.name} properties={properties} />
         )}
       </div>
       <GuaranteeWarning name={name} {...losses} />
       <Outcome outcome={outcome} />
     </Dialog>
+  );
+}
+
+interface PendingChangeProps {
+  readonly from: number;
+  readonly to: number;
+  readonly isCancelled: boolean;
+}
+
+function PendingChange({ from, to, isCancelled }: PendingChangeProps) {
+  return (
+    <p class="small" role="status">
+      A rebalance is changing n from {from} to {to}.{" "}
+      {isCancelled ? "Saving cancels that change." : `To cancel that change, set n to ${from}.`}
+    </p>
+  );
+}
+
+function RebalanceNote({
+  bucket,
+  properties,
+}: {
+  readonly bucket: string;
+  readonly properties: BucketSettings;
+}) {
+  return (
+    <p class="small soft">
+      Changing n starts a rebalance. The new n takes effect when the rebalance completes; until then
+      you can cancel it.{" "}
+      <button type="button" class="plain" onClick={() => planCopies(bucket, properties)}>
+        Preview rebalance
+      </button>
+    </p>
   );
 }
 
