@@ -1,6 +1,7 @@
 import { OPTION_NAMES, OPTIONS, type Config } from "../core/config/config.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { NodeModules, NodeOptions } from "../node/wiring/node.ts";
+import type { Rng } from "../ports/rng.ts";
 import type { ServedNode } from "../ports/served-node.ts";
 import type { Storage } from "../ports/storage.ts";
 import { sleep } from "../ports/clock.ts";
@@ -8,8 +9,7 @@ import type { InProcessNetwork } from "./adapters/in-process-network.ts";
 import { InProcessTransport } from "./adapters/in-process-transport.ts";
 import type { MemoryDisk } from "./adapters/memory-disk.ts";
 import { RecordingTelemetry } from "./adapters/recording-telemetry.ts";
-import type { SeededRng } from "./adapters/seeded-rng.ts";
-import type { VirtualClock, VirtualTime } from "./adapters/virtual-clock.ts";
+import { VirtualClock, type TimeLine } from "./adapters/virtual-clock.ts";
 
 /** The time limits of a graceful stop: for draining requests, and then for closing the data directory. */
 const DRAIN_MS_MAX = 2_000;
@@ -28,10 +28,12 @@ export interface Program {
 export type MachineOptions = Partial<Config> & Pick<Config, "id">;
 
 export interface MachineModules {
-  readonly time: VirtualTime;
+  readonly time: TimeLine;
   readonly network: InProcessNetwork;
   /** Each process gets its own random stream. */
-  readonly rng: SeededRng;
+  readonly rng: { fork(life: number): Rng };
+  /** Is given to every process, instead of {@link Machine.telemetry}. */
+  readonly telemetry?: NodeModules["telemetry"];
   /** The delay before a process opens its data directory. */
   readonly bootMs?: number;
 }
@@ -42,7 +44,10 @@ export type Equipment = Pick<NodeModules, "clock" | "rng" | "storage" | "telemet
  * One simulated machine on virtual time: a disk, a wall clock and, most of the time, a process that runs production
  * code. The process is always killed between two events, and none of its pending operations settles afterwards.
  */
-export class Machine<Disk extends Pick<MemoryDisk, "kill" | "open"> = MemoryDisk> {
+export class Machine<
+  Disk extends Pick<MemoryDisk, "kill" | "open"> = MemoryDisk,
+  Served extends ServedNode = ServedNode,
+> {
   readonly id: NodeId;
   disk: Disk;
   /** The clock of the current or last process, as is `telemetry`. */
@@ -50,20 +55,21 @@ export class Machine<Disk extends Pick<MemoryDisk, "kill" | "open"> = MemoryDisk
   telemetry = new RecordingTelemetry();
   /** The number of processes started on this machine. */
   lives = 0;
-  readonly #options: Config;
-  readonly #modules: MachineModules;
+  protected options: Config;
+  protected modules: MachineModules;
   #wallOffsetMs = 0;
   #isUp = false;
-  #node: ServedNode | undefined;
+  #isPaused = false;
+  #node: Served | undefined;
   #storage: Storage | undefined;
   #transport: InProcessTransport | undefined;
 
   constructor(options: MachineOptions, modules: MachineModules, disk: Disk) {
     this.disk = disk;
     this.id = options.id;
-    this.#options = { ...DEFAULTS, ...options };
-    this.#modules = modules;
-    this.clock = modules.time.clock();
+    this.options = { ...DEFAULTS, ...options };
+    this.modules = modules;
+    this.clock = new VirtualClock(modules.time);
   }
 
   /** A process is running or starting. */
@@ -71,8 +77,12 @@ export class Machine<Disk extends Pick<MemoryDisk, "kill" | "open"> = MemoryDisk
     return this.#isUp;
   }
 
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
   /** undefined while no process accepts requests. */
-  get node(): ServedNode | undefined {
+  get node(): Served | undefined {
     return this.#node;
   }
 
@@ -100,20 +110,20 @@ export class Machine<Disk extends Pick<MemoryDisk, "kill" | "open"> = MemoryDisk
    * Starts a process. It accepts requests once `open` has resolved. `open` creates a node of any release from the
    * machine's ports.
    */
-  async run(open: (options: Config, equipment: Equipment) => Promise<ServedNode>): Promise<void> {
-    const { bootMs = 0, network, rng, time } = this.#modules;
+  async run(open: (options: Config, equipment: Equipment) => Promise<Served>): Promise<void> {
+    const { bootMs = 0, network, rng, time } = this.modules;
     this.#isUp = true;
     this.lives += 1;
-    const clock = time.clock({ wallOffsetMs: this.#wallOffsetMs });
-    const telemetry = new RecordingTelemetry();
+    const clock = new VirtualClock(time, { wallOffsetMs: this.#wallOffsetMs });
     this.clock = clock;
-    this.telemetry = telemetry;
+    this.telemetry = new RecordingTelemetry();
+    const { telemetry = this.telemetry } = this.modules;
     if (bootMs > 0) await sleep(clock, bootMs);
     const storage = await this.openDisk();
-    const transport = new InProcessTransport(this.id, this.#options, { network, clock, telemetry });
+    const transport = new InProcessTransport(this.id, this.options, { network, clock, telemetry });
     this.#transport = transport;
     const equipment = { clock, telemetry, storage, rng: rng.fork(this.lives), transport };
-    this.#node = await open(this.#options, equipment);
+    this.#node = await open(this.options, equipment);
     this.#storage = storage;
   }
 
@@ -142,17 +152,29 @@ export class Machine<Disk extends Pick<MemoryDisk, "kill" | "open"> = MemoryDisk
 
   async #within(ms: number, work: Promise<void>): Promise<void> {
     const enough = new Promise<void>((resolve) => {
-      this.#modules.time.after(ms, resolve);
+      this.modules.time.after(ms, resolve);
     });
     await Promise.race([work, enough]);
+  }
+
+  /** Like SIGSTOP. The clock holds back timers and the messages of peers. */
+  pause(): void {
+    this.#isPaused = true;
+    this.clock.pause();
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    this.clock.resume();
   }
 
   /** Kills the process. Its connections are reset, and its writes are kept. */
   kill(): void {
     this.#isUp = false;
+    this.#isPaused = false;
     this.#node = undefined;
     this.clock.stop();
     this.disk.kill();
-    this.#modules.network.leave(this.id);
+    this.modules.network.leave(this.id);
   }
 }

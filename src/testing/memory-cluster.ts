@@ -79,9 +79,9 @@ export class MemoryCluster {
       hasHints: hints,
       ...(!antiEntropy && { antiEntropyKeysPerSecond: 0 }),
     };
+    this.#world = this.#newWorld(FOUNDING_MS);
     this.#founders = Array.from({ length: nodes }, () => this.#newMachine());
     this.#machines = this.#founders;
-    this.#world = this.#newWorld(FOUNDING_MS);
   }
 
   get roster(): Roster {
@@ -105,11 +105,12 @@ export class MemoryCluster {
 
   /** Restarts the founders on their saved disks. The cluster keeps its identity, to which `discoverNodes` pins a client. */
   async reset(): Promise<void> {
-    for (const machine of this.#machines) machine.restore();
+    this.kill();
     this.#machines = this.#founders;
     this.#losses.heal();
     this.#world.time.stop();
     this.#world = this.#newWorld(0);
+    for (const machine of this.#pool) machine.restore(this.#world);
     await this.#start(this.#founders);
     await this.#untilReady();
   }
@@ -129,7 +130,7 @@ export class MemoryCluster {
   async setClockOffset(id: string, ms: number): Promise<void> {
     const member = this.#member(id);
     await this.#world.time.drain();
-    member.clockOffsetMs = ms;
+    member.wallOffsetMs = ms;
     await settle(this.#members, this.#world);
   }
 
@@ -176,13 +177,13 @@ export class MemoryCluster {
     const { time } = this.#world;
     const peers = clusterConfigOf([...this.#members, machine].map(({ id }) => id));
     this.#machines = [...before, machine];
-    await until(time, machine.start(peers, this.#world));
+    await until(time, machine.start(peers));
     try {
       await this.#change(coordinator, additionOf(machine));
     } catch (error) {
       // After any other error, the node may yet become a member.
       if (hasCode(error, "members-refused") || hasCode(error, "members-missing")) {
-        machine.restore();
+        machine.restore(this.#world);
         this.#machines = before;
       }
       throw error;
@@ -259,7 +260,7 @@ export class MemoryCluster {
     this.#losses.heal();
     this.#world.links.heal();
     for (const member of this.#machines) {
-      member.clockOffsetMs = 0;
+      member.wallOffsetMs = 0;
       member.resume();
     }
   }
@@ -306,7 +307,7 @@ export class MemoryCluster {
   async #start(stopped: readonly MemoryNode[]): Promise<void> {
     const { links, time } = this.#world;
     const peers = clusterConfigOf(this.#members.map(({ id }) => id));
-    await until(time, Promise.all(stopped.map((member) => member.start(peers, this.#world))));
+    await until(time, Promise.all(stopped.map((member) => member.start(peers))));
     await settle(this.#members, this.#world);
     // A node serves only when all peers have reported on its disk, or have had the time to. It also needs a
     // configuration lease, or it would fail in another way than its peers if the test cut it off next.
@@ -345,7 +346,7 @@ export class MemoryCluster {
 
   #newMachine(): MemoryNode {
     const id = parseNodeId(`n${this.#pool.length + 1}`);
-    const modules = { losses: this.#losses, surroundings: this.#surroundings };
+    const modules = { losses: this.#losses, surroundings: this.#surroundings, world: this.#world };
     const machine = new MemoryNode(id, this.#options, modules);
     this.#pool.push(machine);
     return machine;

@@ -16,11 +16,9 @@ import { liveView } from "../node/wiring/live-view.ts";
 import { Node, type NodeOptions } from "../node/wiring/node.ts";
 import { NO_DEV } from "../ports/dev-nodes.ts";
 import type { ProcessView } from "../ports/node-view.ts";
-import { DEFAULTS } from "../simulation/machine.ts";
+import { Machine, type Equipment } from "../simulation/machine.ts";
 import type { InProcessNetwork } from "../simulation/adapters/in-process-network.ts";
-import { InProcessTransport } from "../simulation/adapters/in-process-transport.ts";
 import { SimulatedDisk } from "../simulation/adapters/simulated-disk.ts";
-import { VirtualClock } from "../simulation/adapters/virtual-clock.ts";
 import { ClientPort } from "./client-port.ts";
 import type { LinkFaults } from "./link-faults.ts";
 import type { ClientLosses } from "./client-losses.ts";
@@ -36,53 +34,40 @@ export interface World {
 
 export type MemoryNodeOptions = Partial<Config> & Pick<NodeOptions, "hasHints">;
 
-/** One process of a node. */
-interface Run {
-  readonly node: Node;
-  readonly clock: VirtualClock;
-  readonly kill: () => void;
-  isPaused: boolean;
+interface MemoryNodeModules {
+  readonly losses: ClientLosses;
+  readonly surroundings: Surroundings;
+  readonly world: World;
 }
 
-/** A machine with a disk in memory and a client port, on which a node may run. */
-export class MemoryNode {
-  readonly id: NodeId;
+/** A simulated machine that also has a client port, on which its node serves the HTTP API. */
+export class MemoryNode extends Machine<SimulatedDisk, Node> {
   readonly #surroundings: Surroundings;
   readonly #port: ClientPort;
   readonly #diagnostics: Diagnostics;
   readonly #telemetry: NodeTelemetry;
-  #config: Config;
-  #disk = new SimulatedDisk();
   #saved = new SimulatedDisk();
   /** Stands for `--peers`. It stays with the disk: a node takes another list as a sign that it holds the wrong keys. */
   #peers: ClusterConfig | undefined;
   #savedPeers: ClusterConfig | undefined;
-  #run: Run | undefined;
+  #api: HttpApi | undefined;
   #lastConfig: ClusterConfig | undefined;
-  #clockOffsetMs = 0;
 
   constructor(
     id: NodeId,
     options: MemoryNodeOptions,
-    {
-      losses,
-      surroundings,
-    }: { readonly losses: ClientLosses; readonly surroundings: Surroundings },
+    { losses, surroundings, world }: MemoryNodeModules,
   ) {
-    this.id = id;
-    this.#surroundings = surroundings;
-    this.#port = new ClientPort(id, { losses, surroundings });
-    this.#config = { ...DEFAULTS, ...options, id };
-    this.#diagnostics = new Diagnostics(this.#config);
-    this.#telemetry = surroundings.telemetry(id, {
+    const telemetry = surroundings.telemetry(id, {
       onLine: (line) => this.#diagnostics.events.add(line),
       onScrape: () => this.node?.updateGauges(),
     });
-  }
-
-  /** undefined while it is stopped. */
-  get node(): Node | undefined {
-    return this.#run?.node;
+    const rng = { fork: () => surroundings.rng(id) };
+    super({ ...options, id }, { ...world, rng, telemetry }, new SimulatedDisk());
+    this.#surroundings = surroundings;
+    this.#port = new ClientPort(id, { losses, surroundings });
+    this.#diagnostics = new Diagnostics(this.options);
+    this.#telemetry = telemetry;
   }
 
   /** That of the current or last process. */
@@ -96,48 +81,38 @@ export class MemoryNode {
   }
 
   get state(): "running" | "paused" | "stopped" {
-    if (this.#run === undefined) return "stopped";
-    return this.#run.isPaused ? "paused" : "running";
-  }
-
-  /** It belongs to the machine, and so outlasts a restart. */
-  get clockOffsetMs(): number {
-    return this.#clockOffsetMs;
-  }
-
-  set clockOffsetMs(ms: number) {
-    this.#clockOffsetMs = ms;
-    if (this.#run !== undefined) this.#run.clock.wallOffsetMs = ms;
+    if (this.node === undefined) return "stopped";
+    return this.isPaused ? "paused" : "running";
   }
 
   /** Valid after `listen`. */
   get url(): string {
-    return `http://${addressText(this.#config.listen)}`;
+    return `http://${addressText(this.options.listen)}`;
   }
 
   async listen(): Promise<void> {
-    this.#config = {
-      ...this.#config,
-      listen: await this.#surroundings.listen(this.id, this.#port),
-    };
+    const listen = await this.#surroundings.listen(this.id, this.#port);
+    this.options = { ...this.options, listen };
   }
 
   /** @param peers the list for an empty disk */
-  async start(peers: ClusterConfig, { network, time }: World): Promise<void> {
+  start(peers: ClusterConfig): Promise<void> {
     const clusterConfig = (this.#peers ??= peers);
-    const [config, telemetry] = [this.#config, this.#telemetry];
-    const clock = new VirtualClock(time, { wallOffsetMs: this.#clockOffsetMs });
-    const node = await Node.open(config, {
-      clock,
-      clusterConfig,
-      telemetry,
-      rng: this.#surroundings.rng(this.id),
-      storage: await this.#disk.open(),
-      transport: new InProcessTransport(this.id, config, { clock, network, telemetry }),
-      onStorageError: (error) => {
-        throw error;
-      },
+    return this.run(async (config, equipment) => {
+      const node = await Node.open(config, {
+        ...equipment,
+        clusterConfig,
+        onStorageError: (error) => {
+          throw error;
+        },
+      });
+      await this.#serve(node, equipment);
+      return node;
     });
+  }
+
+  async #serve(node: Node, { clock }: Equipment): Promise<void> {
+    const [config, telemetry] = [this.options, this.#telemetry];
     const view = liveView(config, {
       node,
       access: () => ({ clients: config.tlsClients, users: undefined }),
@@ -168,72 +143,63 @@ export class MemoryNode {
     );
     node.reports.open(() => ownReport(view, traffic.recent, process()));
     traffic.start();
-    const kill = (): void => {
-      clock.stop();
-      this.#disk.kill();
-      network.leave(this.id);
-      this.#port.detach();
-      api.abort();
-      void api.drain();
-    };
+    this.#api = api;
     this.#port.attach((socket) => {
       const now = clock.now();
       api.adopt(socket, sharedArrival({ receivedAt: now, sentAfter: now, showsDelay: false }, now));
     });
-    this.#run = { node, clock, kill, isPaused: false };
   }
 
-  /** Like SIGSTOP. The clock holds back timers and the messages of peers, and the port those of clients. */
-  pause(): void {
-    if (this.#run === undefined) return;
-    this.#run.isPaused = true;
-    this.#run.clock.pause();
+  /** The port holds back the requests of clients. */
+  override pause(): void {
+    super.pause();
     this.#port.pause();
   }
 
-  resume(): void {
-    if (this.#run === undefined) return;
-    this.#run.isPaused = false;
-    this.#run.clock.resume();
+  override resume(): void {
+    super.resume();
     this.#port.resume();
   }
 
-  /** Like SIGKILL: its connections are reset, and its disk is kept. */
-  kill(): void {
+  override kill(): void {
     this.#lastConfig = this.clusterConfig;
-    this.#run?.kill();
-    this.#run = undefined;
+    super.kill();
+    this.#port.detach();
+    this.#api?.abort();
+    void this.#api?.drain();
+    this.#api = undefined;
   }
 
   cutPower(): void {
     this.kill();
-    this.#disk.losePower();
+    this.disk.losePower();
   }
 
   wipe(): void {
     this.kill();
-    this.#disk = new SimulatedDisk();
+    this.disk = new SimulatedDisk();
     this.#peers = undefined;
   }
 
   saveDisk(): void {
-    this.#saved = this.#disk.copy();
+    this.#saved = this.disk.copy();
     this.#savedPeers = this.#peers;
   }
 
-  /** Stops the node, and gives it the saved disk and a correct clock. */
-  restore(): void {
+  /** Stops the node, and moves it to this world with the saved disk and a correct clock. */
+  restore(world: World): void {
     this.kill();
+    this.modules = { ...this.modules, ...world };
     this.#lastConfig = undefined;
-    this.#clockOffsetMs = 0;
-    this.#disk = this.#saved.copy();
+    this.wallOffsetMs = 0;
+    this.disk = this.#saved.copy();
     this.#peers = this.#savedPeers;
   }
 
   /** Reads the disk directly, so that the node neither has to run nor notices. */
   storedRecord(key: RecordKey): KvRecord | undefined {
-    const entry = this.#disk.get(key);
-    const bytes = entry && isMetadataEntry(entry) ? this.#disk.get(valueKey(key)) : entry;
+    const entry = this.disk.get(key);
+    const bytes = entry && isMetadataEntry(entry) ? this.disk.get(valueKey(key)) : entry;
     return bytes && recordOf(key, bytes);
   }
 }

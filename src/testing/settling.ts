@@ -25,7 +25,7 @@ export async function settle(members: readonly MemoryNode[], world: World): Prom
     const view = from.node?.member(to.id);
     if (view?.clockOffset === undefined) return false;
     const { offsetMs, errorMs } = view.clockOffset;
-    const trueOffsetMs = to.clockOffsetMs - from.clockOffsetMs;
+    const trueOffsetMs = to.wallOffsetMs - from.wallOffsetMs;
     if (Math.abs(offsetMs - trueOffsetMs) > errorMs + CLOCK_TOLERANCE_MS) return false;
     // A peer counts only once it has sent a heartbeat of its own.
     if (!reaches(to, from)) return true;

@@ -25,7 +25,6 @@ export class SupervisedMachine extends SimulatedMachine {
   /** The node of the current process, even before it takes requests. */
   #opened: ServedNode | undefined;
   #limited: { readonly life: number; readonly process: LimitedProcess } | undefined;
-  #isPaused = false;
   #isBroken = false;
   /** The machine has failed, and its disk has not been replaced since. */
   #wasBroken = false;
@@ -97,7 +96,7 @@ export class SupervisedMachine extends SimulatedMachine {
 
   /** Whether one process has been running since then, without a pause. */
   steadySince(at: number): boolean {
-    return this.isReady && !this.#isPaused && this.#disturbedAt < at;
+    return this.isReady && !this.isPaused && this.#disturbedAt < at;
   }
 
   /**
@@ -107,7 +106,7 @@ export class SupervisedMachine extends SimulatedMachine {
   receive(handle: (operations: Operations) => void): void {
     const { operations } = this;
     if (operations === undefined) return;
-    if (!this.#isPaused) return handle(operations);
+    if (!this.isPaused) return handle(operations);
     this.clock.soon(() => {
       this.#world.sometimes.note("a client's request ran after a pause");
       if (this.operations !== undefined) handle(this.operations);
@@ -125,17 +124,15 @@ export class SupervisedMachine extends SimulatedMachine {
     return this.#limited.process;
   }
 
-  pause(): void {
+  override pause(): void {
     this.#disturb();
-    this.#isPaused = true;
-    this.clock.pause();
+    super.pause();
   }
 
-  resume(): void {
-    if (!this.#isPaused) return;
+  override resume(): void {
+    if (!this.isPaused) return;
     this.#disturb();
-    this.#isPaused = false;
-    this.clock.resume();
+    super.resume();
   }
 
   #disturb(): void {
@@ -264,7 +261,6 @@ export class SupervisedMachine extends SimulatedMachine {
   override kill(): void {
     if (!this.isUp) return;
     this.#disturb();
-    this.#isPaused = false;
     super.kill();
   }
 

@@ -40,7 +40,6 @@ export class PlayingMachine extends Machine {
   readonly #clusterConfig: ClusterConfig;
   /** Callbacks of the requests that wait for the current process. They are called if it dies. */
   readonly #deathListeners = new Set<() => void>();
-  #isPaused = false;
 
   constructor(id: NodeId, { clusterConfig, ...modules }: PlayingMachineModules) {
     super({ id, requestTimeoutMaxMs: REQUEST_MS_MAX }, modules, new MemoryDisk());
@@ -49,7 +48,7 @@ export class PlayingMachine extends Machine {
 
   get state(): NodeState {
     if (!this.isUp) return "down";
-    if (this.#isPaused) return "paused";
+    if (this.isPaused) return "paused";
     const { node } = this;
     if (node?.hasClusterConfig !== true || node.baselineWait !== undefined) return "starting";
     return this.isInSync ? "serving" : "copying";
@@ -102,20 +101,12 @@ export class PlayingMachine extends Machine {
     this.onRepaired({ by, node: this.id, before, after });
   }
 
-  pause(): void {
-    if (!this.isUp) return;
-    this.#isPaused = true;
-    this.clock.pause();
-  }
-
-  resume(): void {
-    this.#isPaused = false;
-    this.clock.resume();
+  override pause(): void {
+    if (this.isUp) super.pause();
   }
 
   override kill(): void {
     if (!this.isUp) return;
-    this.#isPaused = false;
     super.kill();
     for (const end of this.#deathListeners) end();
     this.#deathListeners.clear();
