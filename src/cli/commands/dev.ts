@@ -165,7 +165,7 @@ function siteJson({
   directory,
   proxy,
 }: DevSite): object {
-  const rows = nodes.map(({ process: { pid }, about: { id, url, configFile } }) => ({
+  const rows = nodes.map(({ pid, about: { id, url, configFile } }) => ({
     id,
     url,
     pid,

@@ -5,9 +5,8 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
 import { DevControl, type DevEvent } from "./dev-control.ts";
 import type { DevNode } from "./dev-node.ts";
-import type { NodeProcess, NodeProcessOptions } from "./node-process.ts";
-import { STOP_TIMEOUT_MS } from "./occupied.ts";
-import { SupervisedNode, notifyAll } from "./supervised-node.ts";
+import type { NodeProcess } from "./node-process.ts";
+import { SupervisedNode, notifyAll, type NodeProcessOptions } from "./supervised-node.ts";
 
 /** Only ends a hang. Under emulation on a busy machine, three nodes can take two minutes. */
 const READY_TIMEOUT_MS = 180_000;
@@ -22,10 +21,11 @@ export class DevCluster {
     this.nodes = nodes;
   }
 
-  static async start(nodes: readonly DevNode[], options: NodeProcessOptions): Promise<DevCluster> {
-    const started = await Promise.all(nodes.map((node) => SupervisedNode.start(node, options)));
-    notifyAll(started);
-    return new DevCluster(started);
+  static start(nodes: readonly DevNode[], options: NodeProcessOptions): DevCluster {
+    const all = nodes.map((node) => new SupervisedNode(node, options));
+    for (const node of all) node.start();
+    notifyAll(all);
+    return new DevCluster(all);
   }
 
   /** Waits until all nodes are ready. @throws CliError if a node exits or is not ready in time. */
@@ -64,12 +64,9 @@ export class DevCluster {
   async stop(): Promise<readonly string[]> {
     // Close first, or a console could start a node after the stop signals have been sent.
     await this.#control?.close();
-    const killed = await Promise.all(
-      this.nodes.map(async ({ about, process }) =>
-        (await process.stop(STOP_TIMEOUT_MS)) ? [] : [about.id],
-      ),
-    );
-    return killed.flat();
+    const running = this.nodes.filter((node) => node.running);
+    const exits = await Promise.all(running.map((node) => node.stop()));
+    return running.filter((_, at) => exits[at]?.signal === "SIGKILL").map(({ id }) => id);
   }
 }
 

@@ -170,7 +170,7 @@ export class DevControl {
     } else if (action === "start") {
       const occupied = await occupiedOf([node.about]);
       if (occupied !== undefined) throw new Error(occupied);
-      await node.startAgain();
+      node.start();
       this.#network.sendTo(node.process);
       this.#watch(node);
     } else node[action]();

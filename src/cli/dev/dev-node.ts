@@ -1,3 +1,4 @@
+import { writeFileSync } from "node:fs";
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { addressText, type Address } from "../../core/address.ts";
@@ -114,8 +115,8 @@ async function pidIn({ pidFile }: DevNode): Promise<number> {
 }
 
 /** Written right after the spawn, so that a starting node can be found too. The node writes the same once it has started. */
-export async function writePid({ pidFile }: DevNode, pid: number): Promise<void> {
-  await writeFile(pidFile, `${pid}\n`);
+export function writePid({ pidFile }: DevNode, pid: number): void {
+  writeFileSync(pidFile, `${pid}\n`);
 }
 
 /** Removes the pid file of a node that could not do so itself, unless another process has taken its place. */

@@ -4,8 +4,9 @@ import { get } from "node:http";
 import { dirname } from "node:path";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
+import { exitOf, exitText } from "../../test-bench/nemesis/local-node.ts";
 import { CliError, EXIT } from "../exit-code.ts";
-import { endingOf, lastLinesOf, type Ending } from "./node-process.ts";
+import { lastLinesOf, type Ending } from "./node-process.ts";
 import type { ProxyPlan } from "./proxy-plan.ts";
 
 const READY_TIMEOUT_MS = 30_000;
@@ -37,7 +38,7 @@ export class DevProxy {
   async start(signal: AbortSignal): Promise<void> {
     const { name, url } = this.about;
     this.#child = spawnProxy(this.about);
-    this.#ended = endingOf(this.#child);
+    this.#ended = exitOf(this.#child).then(exitText);
     const deadline = performance.now() + READY_TIMEOUT_MS;
     do {
       const ending = await Promise.race([this.#ended, sleep(POLL_MS, undefined)]);

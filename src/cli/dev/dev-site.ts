@@ -78,7 +78,7 @@ export async function startSite(
       new DevProxy(await planProxy({ name: options.proxy, ...proxyOptions }, planned, env));
     const identity = await directory.identity(nodes);
     await writeConfigs(planned, directory, identity);
-    const cluster = await DevCluster.start(planned, { mainFile, verbose });
+    const cluster = DevCluster.start(planned, { mainFile, verbose });
     const stop: DevSite["close"] = async () => {
       try {
         await proxy?.stop();

@@ -4,13 +4,12 @@ import { addressText, type Address } from "../../core/address.ts";
 import { KvError } from "../../core/errors.ts";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { holderOf } from "../../node/io/listen.ts";
+import { STOP_TIMEOUT_MS } from "../../test-bench/nemesis/local-node.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { Output } from "../output/output.ts";
 import { busyAddresses, listenError } from "./busy-addresses.ts";
 import { leftoverOf, type DevNode } from "./dev-node.ts";
 
-/** Longer than a node takes to drain. */
-export const STOP_TIMEOUT_MS = 15_000;
 const POLL_MS = 100;
 
 /** Waits for the nodes of a crashed run to stop. Throws if they keep running, or another process uses their ports. */

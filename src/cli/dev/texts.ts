@@ -96,7 +96,7 @@ export function siteDown(site: DevSite, mainFile: string): string {
 
 function processLines(nodes: DevCluster["nodes"], proxy: DevSite["proxy"]): readonly string[] {
   return [
-    ...nodes.map(({ about, process: { pid } }) => `  ${about.id}  ${about.url}  process ${pid}`),
+    ...nodes.map(({ id, url, pid }) => `  ${id}  ${url}  process ${pid}`),
     ...(proxy
       ? [`  ${proxy.about.name} is in front of them: ${proxy.about.url}  process ${proxy.pid}`]
       : []),
@@ -146,7 +146,7 @@ export async function report(
     case "resume":
       return output.note(`${id} was resumed on request`);
     case "start":
-      return output.note(`${id} was started on request, as process ${own.pid}`);
+      return output.note(`${id} was started on request, as process ${event.node.pid}`);
   }
 }
 

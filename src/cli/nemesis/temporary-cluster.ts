@@ -27,7 +27,6 @@ import { notifyAll } from "../dev/supervised-node.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import type { Shell } from "../shell.ts";
-import { localNodeOf } from "./temporary-node.ts";
 
 /** Below the ephemeral port range, so that no outgoing connection takes a port before its node listens. */
 const PORT_MIN = 30_000;
@@ -61,7 +60,7 @@ export async function withTemporaryCluster<T>(
   let cluster: DevCluster | undefined;
   // Synchronous, because a second Ctrl-C exits immediately. The data is discarded, so nodes need not drain.
   const destroy = (): void => {
-    for (const node of cluster?.nodes ?? []) node.process.signal("SIGKILL");
+    for (const node of cluster?.nodes ?? []) node.signal("SIGKILL");
     rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
   };
   process.once("exit", destroy);
@@ -83,7 +82,7 @@ export async function withTemporaryCluster<T>(
     const forDiskLoss = faults.some((name) => DISK_LOSSES.has(name)) && {
       [variableOf("requestTimeoutMaxMs")]: DISK_LOSS_OPTIONS.requestTimeoutMaxMs,
     };
-    cluster = await DevCluster.start(nodes, {
+    cluster = DevCluster.start(nodes, {
       mainFile,
       verbose: false,
       execArgv: faults.includes("clock") ? clocks.execArgv : [],
@@ -134,7 +133,8 @@ async function busyPorts(nodes: readonly DevNode[]): Promise<readonly number[]> 
 }
 
 function controlOf({ nodes }: DevCluster, proxies: Proxies, clocks: WallClocks): ClusterControl {
-  const ids = nodes.map(({ about }) => about.id);
+  const ids = nodes.map(({ id }) => id);
+  for (const node of nodes) node.onStart = () => notifyAll(nodes);
   const cut = async (links: readonly Link[]): Promise<void> => {
     for (const link of links) proxies.cut(link);
   };
@@ -151,15 +151,14 @@ function controlOf({ nodes }: DevCluster, proxies: Proxies, clocks: WallClocks):
     if (node === undefined || action === "kill-worker") throw new Error("it is not supported");
     if (action !== "start") return node[action]();
     if (node.state !== "ended") return;
-    await node.startAgain();
-    notifyAll(nodes);
+    node.start();
     await waitUntilServing(node.process);
   };
   return clusterControl({
     nodes: ids,
     faults: ids.length > 1 ? ["partition", "kill", "pause"] : ["kill", "pause"],
     proxies,
-    local: { nodes: nodes.map((node) => localNodeOf(node, nodes)), clocks },
+    local: { nodes, clocks },
     cut,
     perform: (action, id) =>
       perform(action, id).catch((cause: unknown) => {

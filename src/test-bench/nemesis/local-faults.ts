@@ -139,7 +139,7 @@ function roll(context: LocalContext, share: Share): ActiveLocalFault {
   const rolling = (async () => {
     for (const node of nodes) {
       await node.stop();
-      await node.start();
+      node.start();
       await node.waitReady(ROLL_WAIT_MS).catch(() => undefined);
     }
   })();
@@ -226,7 +226,7 @@ async function recoverFromCorruption(
 ): Promise<void> {
   for (const salvage of ["false", "true"]) {
     await node.stop();
-    await node.start({ env: { KV_SALVAGE: salvage } });
+    node.start({ env: { KV_SALVAGE: salvage } });
     await using _supervisor = new Supervisor(node);
     await inspector.isHealthy();
     node.mayExit = salvage === "false" || !(await inspector.verifyAndRepair(keys));
@@ -257,7 +257,7 @@ async function swap(context: LocalContext): Promise<ActiveLocalFault> {
   for (const node of pair) await node.kill();
   await swapDirectories(one.data, other.data);
   for (const node of pair) {
-    await node.start();
+    node.start();
     node.expectExit?.();
   }
   for (const node of pair) {

@@ -37,7 +37,7 @@ export class Supervisor implements AsyncDisposable {
       if (ending === "stopped" || ending.code === 0) return;
       await sleep(RESTART_PAUSE_MS, undefined, { signal }).catch(() => undefined);
       if (signal.aborted) return;
-      await this.#node.start();
+      this.#node.start();
     }
   }
 }

@@ -48,5 +48,5 @@ export class Nemesis extends FaultScheduler<ActiveLocalFault> {
 async function restart(node: LocalNode, { unjoinedNodes }: FaultContext): Promise<void> {
   if (!unjoinedNodes.has(node)) return node.restart();
   await node.stop();
-  await node.start();
+  node.start();
 }

@@ -1,11 +1,15 @@
-import { spawn, type ChildProcess } from "node:child_process";
-import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
+import { messageOf } from "../../../src/core/errors.ts";
+import {
+  LocalNode,
+  STOP_TIMEOUT_MS,
+  type ExitStatus,
+  type StartOptions as LocalStartOptions,
+} from "../../../src/test-bench/nemesis/local-node.ts";
 
 const READY_TIMEOUT_MS = 30_000;
-/** Longer than a node takes to drain. */
-const STOP_TIMEOUT_MS = 15_000;
 const POLL_MS = 25;
 const LOG_TAIL = 4_000;
 
@@ -39,9 +43,7 @@ export interface ClusterNodeOptions {
 }
 
 /** Overrides for a single start. */
-export interface StartOptions {
-  /** A variable set to undefined is removed, even if the node's defaults include it. */
-  readonly env?: Readonly<Record<string, string | undefined>>;
+export interface StartOptions extends LocalStartOptions {
   /** Replaces the node's default wrapper command. */
   readonly wrap?: readonly string[];
   /** Replaces the client address. The node's `url` stays as it was. */
@@ -50,34 +52,22 @@ export interface StartOptions {
   readonly flags?: readonly string[];
 }
 
-export interface ExitStatus {
-  readonly code: number | null;
-  readonly signal: NodeJS.Signals | null;
-}
-
-/** One node, run in its own process group. It can be restarted after its process exits. */
-export class ClusterNode {
-  readonly id: string;
-  readonly url: string;
+/** A node of a test. It may run under a wrapper, and as any release. */
+export class ClusterNode extends LocalNode<StartOptions> {
   readonly data: string;
   readonly #options: ClusterNodeOptions;
-  #child: ChildProcess | undefined;
-  #ended: Promise<ExitStatus> = Promise.resolve({ code: null, signal: null });
   #isExitExpected = false;
-  /** Whether the process may exit at any time, because its database is corrupt. */
-  mayExit = false;
   /** Called when the node's process exits, with whether the exit was expected. */
   onExit: (status: ExitStatus, how: { readonly expected: boolean }) => void = () => undefined;
 
   constructor(options: ClusterNodeOptions) {
-    this.id = options.id;
-    this.url = options.url;
+    super(options);
     this.data = options.data;
     this.#options = options;
   }
 
-  get pid(): number {
-    const pid = this.#child?.pid;
+  override get pid(): number {
+    const pid = super.pid;
     if (pid === undefined) throw new Error(`${this.id} was never started`);
     return pid;
   }
@@ -86,26 +76,16 @@ export class ClusterNode {
     return this.#options.flags.find((_, at, flags) => flags[at - 1] === "--peer-listen");
   }
 
-  get running(): boolean {
-    const child = this.#child;
-    return child !== undefined && child.exitCode === null && child.signalCode === null;
-  }
-
-  /** Resolves when the most recently started process has exited. */
-  ended(): Promise<ExitStatus> {
-    return this.#ended;
-  }
-
   start({
     env = {},
     wrap = this.#options.wrap,
     listen,
     flags: extra = [],
   }: StartOptions = {}): void {
-    const { execArgv, flags, logFile } = this.#options;
+    const { execArgv, flags } = this.#options;
     const main = this.#options.main();
     if (!existsSync(main)) throw new Error(`${main} is missing: npm run setup`);
-    const [command = process.execPath, ...args] = [
+    const [program = process.execPath, ...args] = [
       ...wrap,
       process.execPath,
       ...execArgv,
@@ -114,106 +94,42 @@ export class ClusterNode {
       ...flags.map((flag, at) => (flags[at - 1] === "--listen" ? (listen ?? flag) : flag)),
       ...extra,
     ];
-    const log = openSync(logFile, "a");
-    // Nothing is sent over the IPC channel. It lets the node shut down when this process dies.
-    const child = spawn(command, args, {
-      detached: true,
-      stdio: ["ignore", log, log, "ipc"],
+    const { pid } = this.spawn({
+      program,
+      args,
       env: {
         ...withoutKvVariables(process.env),
         [OWNER_VARIABLE]: String(process.pid),
         ...this.#options.env,
         ...env,
       },
+      cleanUp: async (group, status) => {
+        if (group === undefined) return;
+        await groupEnded(group);
+        groups.delete(group);
+        this.onExit(status, { expected: this.#isExitExpected || this.mayExit });
+      },
     });
-    closeSync(log);
-    this.#child = child;
     this.#isExitExpected = false;
-    const group = child.pid;
-    if (group !== undefined) groups.add(group);
-    this.#ended = new Promise((resolve) => {
-      child.once("error", () => resolve({ code: null, signal: null }));
-      child.once("exit", (code, signal) => {
-        void groupEnded(group).then(() => {
-          if (group !== undefined) groups.delete(group);
-          this.onExit({ code, signal }, { expected: this.#isExitExpected || this.mayExit });
-          resolve({ code, signal });
-        });
-      });
-    });
+    if (pid !== undefined) groups.add(pid);
   }
 
   /** Signals the whole process group, because the node may run under a wrapper. */
-  signal(signal: NodeJS.Signals): void {
+  override signal(signal: NodeJS.Signals): void {
     if (!this.running) return;
     if (signal === "SIGKILL" || signal === "SIGTERM") this.expectExit();
     signalGroup(this.pid, signal);
   }
 
-  /** Marks the exit of the current process as expected. */
-  expectExit(): void {
+  override expectExit(): void {
     this.#isExitExpected = true;
   }
 
-  /** Sends SIGKILL and waits for the exit. */
-  async kill(): Promise<void> {
-    this.signal("SIGKILL");
-    await this.#ended;
-  }
-
-  pause(): void {
-    this.signal("SIGSTOP");
-  }
-
-  resume(): void {
-    this.signal("SIGCONT");
-  }
-
-  /** Sends SIGTERM, then SIGKILL. @returns how the process exited. */
-  async stop(): Promise<ExitStatus> {
-    this.resume();
-    this.signal("SIGTERM");
-    const timer = new AbortController();
-    const timeout = sleep(STOP_TIMEOUT_MS, undefined, { signal: timer.signal }).catch(
-      () => undefined,
-    );
-    await Promise.race([this.#ended, timeout]);
-    timer.abort();
-    await this.kill();
-    return this.#ended;
-  }
-
-  /**
-   * Stops the node if it is running, starts it on the same data directory and ports, and waits
-   * until it is ready.
-   */
-  async restart(options: StartOptions = {}): Promise<void> {
-    // Wait for a process that was just killed, or stop one that is still running.
-    await this.stop();
-    this.start(options);
-    await this.waitReady();
-  }
-
-  /** Polls /readyz. */
-  async waitReady(timeoutMs = READY_TIMEOUT_MS): Promise<void> {
-    const deadline = performance.now() + timeoutMs;
-    while (!(await isReady(this.url))) {
-      if (!this.running)
-        throw new Error(`${this.id} ended before it was ready\n${this.#logTail()}`);
-      if (performance.now() > deadline) {
-        throw new Error(`${this.id} is not ready after ${timeoutMs} ms\n${this.#logTail()}`);
-      }
-      await sleep(POLL_MS);
-    }
-  }
-
-  /** The output of all of the node's processes so far. */
-  log(): string {
-    return existsSync(this.#options.logFile) ? readFileSync(this.#options.logFile, "utf8") : "";
-  }
-
-  #logTail(): string {
-    return this.log().slice(-LOG_TAIL);
+  /** A failure shows the end of the log. */
+  override waitReady(timeoutMs = READY_TIMEOUT_MS): Promise<void> {
+    return super.waitReady(timeoutMs).catch((cause: unknown) => {
+      throw new Error(`${messageOf(cause)}\n${this.log().slice(-LOG_TAIL)}`, { cause });
+    });
   }
 }
 
@@ -228,8 +144,7 @@ function signalGroup(group: number, signal: NodeJS.Signals): void {
 /**
  * A wrapper such as faketime exits immediately on a signal, while the node is still shutting down.
  */
-async function groupEnded(group: number | undefined): Promise<void> {
-  if (group === undefined) return;
+async function groupEnded(group: number): Promise<void> {
   const deadline = performance.now() + STOP_TIMEOUT_MS;
   while (groupExists(group)) {
     if (performance.now() > deadline) signalGroup(group, "SIGKILL");
@@ -240,19 +155,6 @@ async function groupEnded(group: number | undefined): Promise<void> {
 function groupExists(group: number): boolean {
   try {
     return process.kill(-group, 0);
-  } catch {
-    return false;
-  }
-}
-
-async function isReady(url: string): Promise<boolean> {
-  try {
-    const response = await fetch(`${url}/readyz`, {
-      headers: { connection: "close" },
-      signal: AbortSignal.timeout(1_000),
-    });
-    await response.arrayBuffer();
-    return response.ok;
   } catch {
     return false;
   }

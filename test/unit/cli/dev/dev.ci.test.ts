@@ -148,9 +148,9 @@ describe("processes left over from an earlier run", () => {
     });
     if (member === undefined) throw new Error("expected one member");
     expect(await leftoverOf(member)).toBeUndefined();
-    await writePid(member, await deadPid());
+    writePid(member, await deadPid());
     expect(await leftoverOf(member)).toBeUndefined();
-    await writePid(member, process.pid);
+    writePid(member, process.pid);
     expect(await leftoverOf(member)).toBeUndefined();
     await writeFile(member.pidFile, "not a number");
     expect(await leftoverOf(member)).toBeUndefined();
@@ -158,7 +158,7 @@ describe("processes left over from an earlier run", () => {
     const child = spawn(process.execPath, ["-e", script, member.configFile]);
     // At "spawn" the kernel may not have given the process its command line yet.
     await once(child.stdout, "data");
-    await writePid(member, child.pid ?? 0);
+    writePid(member, child.pid ?? 0);
     expect(await leftoverOf(member)).toBe(child.pid);
     // Cleaning up after another process of the same node must not remove this pid file.
     await removePid(member, process.pid);
