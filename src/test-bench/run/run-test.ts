@@ -3,14 +3,13 @@ import { messageOf } from "../../core/errors.ts";
 import { SeededRng } from "../../simulation/adapters/seeded-rng.ts";
 import type { Store } from "../workload/driver.ts";
 import type { ClusterControl } from "../nemesis/cluster-control.ts";
-import { FaultScheduler, TIMING, type Schedule } from "../nemesis/scheduler.ts";
+import { TIMING, type Schedule } from "../nemesis/scheduler.ts";
 import { TEST_FAULTS, type PlannedFault } from "../nemesis/test-faults.ts";
-import { Load } from "../workload/load.ts";
-import { readBack } from "../workload/read-back.ts";
 import { Recorder } from "../workload/recorder.ts";
 import type { Workload } from "../workload/workloads.ts";
 import { Coverage } from "./coverage.ts";
 import { witnessOf } from "./fault-effects.ts";
+import { runUnderFaults, type FaultRun } from "./under-faults.ts";
 
 export const TIMEOUT_MS = 2_000;
 /** The same where the client retries: its default. */
@@ -24,18 +23,16 @@ const OVERTIME_MS_MAX = 30_000;
 const POLL_MS = 50;
 const PROGRESS_MS = 5_000;
 
-export interface TestOptions {
-  readonly workload: Workload;
-  readonly seconds: number;
+export interface TestOptions extends Pick<
+  FaultRun<PlannedFault>,
+  "folder" | "needsEveryFault" | "seconds" | "workload"
+> {
   readonly clients: number;
   readonly seed: string;
   /** Names in `TEST_FAULTS`. */
   readonly faults: readonly string[];
-  /** Whether the run goes into overtime for faults that `seconds` did not reach. */
-  readonly needsEveryFault?: boolean | undefined;
   /** undefined: each fault lasts a random time. */
   readonly faultSeconds: number | undefined;
-  readonly folder: string;
   readonly endpoints: readonly string[];
   readonly overtimeMsMax?: number;
 }
@@ -59,41 +56,34 @@ export interface TestEnding {
   readonly errors: Readonly<Record<string, string>>;
 }
 
-/** Runs the clients under faults, heals, and reads every key back. Writes the history and the faults. */
+/** The run of `kv test run`, on any store. */
 export async function runTest(options: TestOptions, modules: TestModules): Promise<TestEnding> {
-  const { workload, clients, folder } = options;
-  const { store, signal, onProgress } = modules;
+  const { workload, folder } = options;
+  const { control, store, signal } = modules;
   const nodes = store.connections.map(({ node }) => node);
   const coverage = new Coverage(workload.essential ?? [], nodes);
   const recorder = new Recorder(folder, (operation) => coverage.add(operation));
-  const rng = new SeededRng(options.seed);
-  const progress = (text: string): void =>
-    onProgress(`${(recorder.now() / 1e9).toFixed(1).padStart(5)} s  ${text}`);
-  const load = new Load(
-    workload,
-    { timeoutMs: timeoutMsOf(workload), clients },
-    { store, recorder, rng: rng.fork("load") },
-  );
-  const ticker = setInterval(() => progress(`${recorder.ended} operations`), PROGRESS_MS);
+  const onProgress = (text: string): void =>
+    modules.onProgress(`${(recorder.now() / 1e9).toFixed(1).padStart(5)} s  ${text}`);
+  const running = { ...modules, recorder, rng: new SeededRng(options.seed), onProgress };
+  using _ = setInterval(() => onProgress(`${recorder.ended} operations`), PROGRESS_MS);
   let incomplete: string | undefined;
   let neverSeen: readonly string[] | undefined;
-  try {
-    try {
-      const running = { ...modules, recorder, rng, onProgress: progress };
-      await injectFaults(options, running);
+  const run: FaultRun<PlannedFault> = {
+    ...options,
+    timeoutMs: timeoutMsOf(workload),
+    schedule: control && ((rng) => scheduleOf(options, control, { ...running, rng })),
+    healAll: control && (() => control.healAll()),
+    async recover() {
       neverSeen = await awaitEvidence(coverage, options, running);
-    } finally {
-      await load.stop();
-    }
-    signal.throwIfAborted();
-    if (recorder.written.size > 0) progress("reading every key back through each endpoint");
-    const [unread] = await readBack(workload, { store, recorder, signal });
-    signal.throwIfAborted();
+      return store;
+    },
+  };
+  try {
+    const [unread] = await runUnderFaults(run, running);
     if (unread !== undefined) incomplete = `the final read of ${unread} failed`;
   } catch (error) {
     incomplete = messageOf(signal.aborted ? signal.reason : error);
-  } finally {
-    clearInterval(ticker);
   }
   return { incomplete, neverSeen, errors: Object.fromEntries(recorder.errors) };
 }
@@ -105,27 +95,6 @@ export function timeoutMsOf({ retries }: Workload): number {
 interface FaultModules extends TestModules {
   readonly recorder: Recorder;
   readonly rng: SeededRng;
-}
-
-async function injectFaults(options: TestOptions, modules: FaultModules): Promise<void> {
-  const { control, signal, recorder } = modules;
-  const durationMs = options.seconds * 1_000;
-  if (control === undefined) return sleep(durationMs, undefined, { signal });
-  const rng = modules.rng.fork("nemesis");
-  const schedule = scheduleOf(options, control, { ...modules, rng });
-  const scheduler = new FaultScheduler(schedule, { rng, recorder, folder: options.folder, signal });
-  const over = new AbortController();
-  try {
-    const time = sleep(durationMs, undefined, { signal: AbortSignal.any([signal, over.signal]) });
-    // An interruption and a failed fault both end the wait; `stop` throws the latter.
-    await Promise.race([time, scheduler.finished]).catch(() => undefined);
-    await (options.needsEveryFault === true ? scheduler.finish() : scheduler.stop());
-  } finally {
-    over.abort();
-    // A failed injection or heal has left its fault active.
-    await control.healAll();
-    scheduler.recordHealed();
-  }
 }
 
 /** Lets the clients run on the healed store. @returns the evidence that is still missing at the time limit */

@@ -11,7 +11,7 @@ import { createBucket, storeOf } from "../../../src/test-bench/drivers/quorate.t
 import { DisruptionWatch } from "../../../src/test-bench/drivers/quorate-disruption.ts";
 import { QuorateInspector } from "../../../src/test-bench/drivers/quorate-inspector.ts";
 import type { Need } from "../nemesis/fault.ts";
-import { Nemesis } from "../nemesis/nemesis.ts";
+import { scheduleOf } from "../nemesis/nemesis.ts";
 import { FLOOD_BUCKET, OVERLOAD } from "../nemesis/overload.ts";
 import { Backups, type BackupResult } from "../workload/backups.ts";
 import { PlainCallers, type PlainCallerResult } from "../workload/plain-callers.ts";
@@ -19,9 +19,8 @@ import { Subscriber, type SubscriptionResult } from "../workload/subscriber.ts";
 import { WORKLOADS } from "../workload/workloads.ts";
 import { deploy, type Deployment } from "./deployment.ts";
 import { recordExits, type RecordedExit } from "./launch.ts";
-import { Load } from "../../../src/test-bench/workload/load.ts";
+import { runUnderFaults } from "../../../src/test-bench/run/under-faults.ts";
 import { faultsNamed } from "./needs.ts";
-import { readBack } from "../../../src/test-bench/workload/read-back.ts";
 import {
   HISTORY_FILE,
   Recorder,
@@ -109,46 +108,43 @@ export async function runOnce(
   );
   const watch = await DisruptionWatch.open(watched);
   const inspector = new QuorateInspector(watched, created);
-  const load = new Load(
-    workload,
-    { timeoutMs },
-    {
-      recorder,
-      store: storeOf({ ...created, valueBytes }, deployment.clientEndpoints),
-      rng: rng.fork("load"),
-    },
-  );
   using follower =
     options.follow === true
       ? new Subscriber({ bucket, endpoints: deployment.clientEndpoints, rng: rng.fork("follower") })
       : undefined;
-  const context = { ...deployment, inspector, keys: recorder.written, rng: rng.fork("nemesis"), w };
-  const nemesis = new Nemesis(faults, context, { recorder, folder, watch });
+  const context = { ...deployment, inspector, keys: recorder.written, w };
   const joined = joinLater(deployment, options);
   const urls = nodes.slice(0, options.nodes).map(({ url }) => url);
   const backups = options.backups === true ? new Backups(urls, folder) : undefined;
   const callers =
     options.plainHttp === true ? new PlainCallers(deployment.urls, PLAIN_BUCKET) : undefined;
-  let recovered = false;
-  let calm: QuiescentPeriod | null = null;
-  try {
-    await sleep(options.time * 1_000);
-    await nemesis.finish();
-    void backups?.stop();
-    void callers?.stop();
-    await joined();
-    await recoverCluster(deployment);
-    recovered = await inspector.isHealthy();
-    await backups?.stop();
-    if (recovered) await deployment.settle();
-    const from = recorder.now();
-    if (recovered) await sleep(QUIESCENT_MS);
-    if (recovered) calm = { from, to: recorder.now() };
-  } finally {
-    await Promise.all([load.stop(), backups?.stop(), callers?.stop()]);
-  }
-  const store = storeOf(created, endpoints);
-  const unread = recovered ? await readBack(workload, { store, recorder }) : [];
+  let calm = null as QuiescentPeriod | null;
+  const stopOthers = (): Promise<unknown> => Promise.all([backups?.stop(), callers?.stop()]);
+  const unread = await runUnderFaults(
+    {
+      workload,
+      folder,
+      timeoutMs,
+      seconds: options.time,
+      needsEveryFault: true,
+      schedule: (rng) => scheduleOf(faults, { ...context, rng }, watch),
+      async recover() {
+        void backups?.stop();
+        void callers?.stop();
+        await joined();
+        await recoverCluster(deployment);
+        if (!(await inspector.isHealthy())) return undefined;
+        await backups?.stop();
+        await deployment.settle();
+        const from = recorder.now();
+        await sleep(QUIESCENT_MS);
+        calm = { from, to: recorder.now() };
+        return storeOf(created, endpoints);
+      },
+    },
+    { recorder, rng, store: storeOf({ ...created, valueBytes }, deployment.clientEndpoints) },
+  ).finally(stopOthers);
+  const recovered = calm !== null;
   const followed = recovered ? await follower?.end() : undefined;
   const restored = recovered ? await backups?.check(first.client, bucket) : undefined;
   const plainHttp = recovered ? await callers?.check() : undefined;
