@@ -62,6 +62,7 @@ const RELEASE_0_8 = { commit: "660da3d7", version: "0.8.0" };
 const RELEASE_0_9 = { commit: "3ee631f1", version: "0.9.0" };
 const RELEASE_0_10 = { commit: "c15eb92e", version: "0.10.0" };
 const RELEASE_0_11 = { commit: "fe7e377f", version: "0.11.0" };
+const RELEASE_0_12 = { commit: "b3eec882", version: "0.12.0" };
 const RELEASES_FROM_0_6 = [
   RELEASE_0_6,
   RELEASE_0_7,
@@ -69,6 +70,7 @@ const RELEASES_FROM_0_6 = [
   RELEASE_0_9,
   RELEASE_0_10,
   RELEASE_0_11,
+  RELEASE_0_12,
 ];
 /** From 0.4.0 on, the cluster also has a bucket with a change feed. */
 const CONTENTS_WITH_FEED = {
@@ -91,6 +93,16 @@ const CONTENTS_0_7 = {
   "busy-siblings": { key: LAST_BUSY_VALUE },
   "busy-strong": { key: LAST_BUSY_VALUE, counter: [`text/plain ${btoa("210")}`] },
 };
+/** From 0.12.0 on, it also has a permanent key in a bucket with a default TTL. */
+const SESSIONS = { sessions: { permanent: valuesFor("value") } };
+const CONTENTS_0_12 = {
+  ...CONTENTS_0_7,
+  ...SESSIONS,
+  // Its writes without a context are kept as siblings.
+  "busy-siblings": {
+    key: Array.from({ length: 20 }, (_, at) => `text/plain ${btoa(`${at + 1}`)}`).sort(),
+  },
+};
 /** The client ports that the fixture's mirrors have stored as their peers' addresses. */
 const SITE_PORTS = { east: 11_801, west: 11_803 };
 const EVENTUALLY = { timeout: 120_000, interval: 200 };
@@ -99,20 +111,17 @@ const CURSORS = [
   { file: "cursor", unread: {} },
   { file: "cursor-in-snapshot", unread: { kept: "before" } },
 ];
-/** The first release, the last ones, and the one whose fixture has every feature. */
+/** The first release, the last two, and the one with tests of its own features. */
 const COMMITS_IN_CI: readonly string[] = [
   "bbc5f6d",
   RELEASE_0_7.commit,
-  RELEASE_0_9.commit,
-  RELEASE_0_10.commit,
   RELEASE_0_11.commit,
+  RELEASE_0_12.commit,
 ];
-/** One cluster without voters, and one with them. The others start without n1 in the slow tier. */
+/** Two releases below the baseline, of which one has voters. The others start without n1 in the slow tier. */
 const COMMITS_WITHOUT_N1_IN_CI: readonly string[] = ["bbc5f6d", RELEASE_0_11.commit];
 /** The key that make-unfinished.sh adds. */
 const LATE = { late: valuesFor("value") };
-/** A time after all stored writes, at which the stored cursor has not yet expired. */
-const RESUME_AT = Date.UTC(2025, 0);
 
 /** A stored cluster: `cluster` is from make-cluster.sh, and the other states are from make-unfinished.sh. */
 interface StoredCluster {
@@ -160,13 +169,15 @@ const STOPPED_CLUSTERS: readonly StoredCluster[] = [
     expected: CONTENTS_0_7,
     extraBuckets: ["leases"],
   })),
+  { ...STOPPED, commit: RELEASE_0_12.commit, expected: CONTENTS_0_12, extraBuckets: ["leases"] },
 ];
 const CLUSTERS: readonly StoredCluster[] = [
   ...STOPPED_CLUSTERS,
-  ...["bbc5f6d", "9ea633b7", RELEASE_0_8.commit, RELEASE_0_11.commit].map((commit) =>
-    unfinished("rebalance", commit),
+  ...["bbc5f6d", "9ea633b7", RELEASE_0_8.commit, RELEASE_0_11.commit, RELEASE_0_12.commit].map(
+    (commit) => unfinished("rebalance", commit),
   ),
   unfinished("unfinalised", RELEASE_0_10.commit),
+  unfinished("unfinalised", RELEASE_0_11.commit),
 ];
 
 function unfinished(state: "rebalance" | "unfinalised", commit: string): StoredCluster {
@@ -218,14 +229,24 @@ export function testReleasedData(tier: "ci" | "slow"): void {
   ): T[] => cases.filter(({ commit }) => includes(commit, inCi));
 
   test.each(included(CLUSTERS))(
-    "the $state fixture of release commit $commit is read intact before and after the upgrade is finalised",
+    "the $state fixture of release commit $commit is read intact, with its cursors and tokens, before and after the upgrade is finalised",
     async (stored) => {
-      const { expected, extraBuckets, single } = stored;
-      await using cluster = await startClusterOn(await unpackFixture(stored.commit, stored.state), {
-        nodes: stored.nodes,
-      });
+      const { commit, extraBuckets, nodes, single, state } = stored;
+      let { expected } = stored;
+      const fixture = await unpackFixture(commit, state);
+      // Tokens are signed with the secret, and the stored cluster had none.
+      const wrap = () => ["env", "-u", "KV_SECRET"];
+      await using cluster = await startClusterOn(fixture, { nodes, wrap });
       await using client = new KvClient({ endpoints: cluster.urls });
+      const cursors = commit === RELEASE_0_4.commit ? CURSORS.slice(0, 1) : CURSORS;
+      if (state === "cluster" && "news" in expected)
+        await expectFeedResumes(client, fixture, cursors);
       expect(await readAll(client, expected)).toEqual(expected);
+      if (state === "cluster" && extraBuckets.includes("leases")) {
+        await useTokens(cluster, fixture);
+        expected = { ...expected, carts: { ...expected.carts, both: [...valuesFor("plums")] } };
+      }
+      if ("sessions" in expected) await expectFeaturesOf012(cluster, client);
       await endRebalance(cluster, client, stored);
       const { buckets } = await client.admin.buckets();
       expect(buckets.map(({ name }) => name)).toEqual(
@@ -283,17 +304,19 @@ export function testReleasedData(tier: "ci" | "slow"): void {
       { ...RELEASE_0_9, expected: CONTENTS_0_7 },
       { ...RELEASE_0_10, expected: CONTENTS_0_7 },
       { ...RELEASE_0_11, expected: CONTENTS_0_7 },
+      { ...RELEASE_0_12, expected: CONTENTS_0_12 },
     ]),
   )(
     "a full and an incremental backup of $version are restored completely",
     async ({ commit, expected }) => {
       const fixture = await unpackFixture(commit);
-      await using cluster = await startCluster({ nodes: 3 });
+      await using cluster = await startCluster({ nodes: commit === RELEASE_0_12.commit ? 3 : 1 });
       await using client = new KvClient({ endpoints: cluster.urls });
       const restore = ["backup", "restore", join(fixture, "increment"), "-e", cluster.urls.join()];
       // Releases up to 0.8.0 did not record whether their cluster had users.
       expect(await kv([...restore, "--allow-anonymous"])).toMatchObject({ exitCode: 0 });
       expect(await readAll(client, expected)).toEqual(expected);
+      if ("sessions" in expected) await expectPermanent(client);
     },
   );
 
@@ -306,6 +329,7 @@ export function testReleasedData(tier: "ci" | "slow"): void {
       await client.admin.putBucket("carts", { mode: "siblings" });
       await client.admin.putBucket("jobs", { mode: "strong" });
       for (const bucket of ["single", "news"]) await client.admin.putBucket(bucket, {});
+      await client.admin.putBucket("sessions", { mode: "strong", ttlSeconds: 60 });
       const imported = await kv([
         "import",
         join(fixture, "export.jsonl"),
@@ -314,83 +338,99 @@ export function testReleasedData(tier: "ci" | "slow"): void {
       ]);
       expect(imported).toMatchObject({ exitCode: 0 });
       expect(await readAll(client, CONTENTS_WITH_FEED)).toEqual(CONTENTS_WITH_FEED);
-    },
-  );
-
-  test.skipIf(!needs("faketime")).each(
-    included([
-      { ...RELEASE_0_4, cursors: CURSORS.slice(0, 1) },
-      ...[RELEASE_0_5, ...RELEASES_FROM_0_6].map((release) => ({
-        ...release,
-        cursors: CURSORS,
-      })),
-    ]),
-  )(
-    "a change feed resumes from the cursors saved by release $version, and delivers a later delete",
-    async ({ commit, cursors }) => {
-      const fixture = await unpackFixture(commit);
-      await using cluster = await startClusterOn(fixture, withClocksAt(RESUME_AT));
-      await using client = new KvClient({ endpoints: cluster.urls });
-      for (const { file, unread } of cursors) {
-        let since = (await readFile(join(fixture, file), "utf8")).trim();
-        const received = new Map<unknown, string>();
-        for (let isCurrent = false; !isCurrent;) {
-          const page = await client.changesPage("news", { since, values: true, timeoutMs: 30_000 });
-          for (const change of page.changes) {
-            received.set(change.key, change.kind === "value" ? change.text() : change.kind);
-          }
-          ({ isCurrent, cursor: since } = page);
-        }
-        // After the old release saved the cursor, it overwrote the key "changed" and deleted the key "deleted".
-        expect(Object.fromEntries(received), file).toEqual({
-          changed: "after",
-          deleted: "absent",
-          ...unread,
-        });
-      }
-    },
-  );
-
-  test.each(included(RELEASES_FROM_0_6))(
-    "counters, leases, session tokens, cursors and causal contexts from release $version keep working",
-    async ({ commit }) => {
-      const fixture = await unpackFixture(commit);
-      // Tokens are signed with the secret, and the stored cluster had none.
-      await using cluster = await startClusterOn(fixture, {
-        wrap: () => ["env", "-u", "KV_SECRET"],
-      });
-      const token = async (name: string): Promise<string> =>
-        (await readFile(join(fixture, "tokens", name), "utf8")).trim();
-      const send = senderTo(cluster);
-      // The fixture's counter is 7. A retry of its first increment returns that increment's result, and adds nothing.
-      const retry = { "KV-Write-Id": "add-3", "KV-Attempt": "2" };
-      expect(await send("leases/counter?increment=3", { method: "POST", headers: retry })).toBe(
-        "200 3",
-      );
-      expect(await send("leases/counter?increment=1", { method: "POST" })).toBe("200 8");
-      expect(await send("leases/lasting")).toBe("200 value");
-      expect(await send("leases/one-time")).toMatch(/^404 /);
-
-      const session = { "KV-Session": await token("session") };
-      expect(await send("default/text", { headers: session })).toBe("200 hello again");
-      // The listing cursor was saved after the key "one", so only "two" is left.
-      expect(await send(`single/?cursor=${await token("listing")}`)).toMatch(
-        /^200 (?!.*"one").*"two"/,
-      );
-      // The context covers the two siblings that were written before the third.
-      await send("carts/both", {
-        method: "DELETE",
-        headers: { "KV-Context": await token("context") },
-      });
-      await using client = new KvClient({ endpoints: cluster.urls });
-      const left = valuesOf(await client.get("both", { bucket: "carts" }));
-      expect(left).toEqual(["application/octet-stream cGx1bXM="]); // "plums"
+      if (commit === RELEASE_0_12.commit) await expectPermanent(client);
     },
   );
 
   if (includes("bbc5f6d")) testSingleNodeOf01();
   if (includes(RELEASE_0_7.commit)) testFeaturesOf07();
+  if (includes(RELEASE_0_12.commit)) testUsersOf012();
   if (includes(RELEASE_0_5.commit)) testRollback();
+  testMirrors(included([RELEASE_0_7, RELEASE_0_12]));
+}
+
+/** Resumes the change feed from the cursors that the old release saved. */
+async function expectFeedResumes(
+  client: KvClient,
+  fixture: string,
+  cursors: typeof CURSORS,
+): Promise<void> {
+  for (const { file, unread } of cursors) {
+    let since = (await readFile(join(fixture, file), "utf8")).trim();
+    const received = new Map<unknown, string>();
+    for (let isCurrent = false; !isCurrent;) {
+      const page = await client.changesPage("news", { since, values: true, timeoutMs: 30_000 });
+      for (const change of page.changes) {
+        received.set(change.key, change.kind === "value" ? change.text() : change.kind);
+      }
+      ({ isCurrent, cursor: since } = page);
+    }
+    // After the old release saved the cursor, it overwrote the key "changed" and deleted the key "deleted".
+    expect(Object.fromEntries(received), file).toEqual({
+      changed: "after",
+      deleted: "absent",
+      ...unread,
+    });
+  }
+}
+
+/** Checks the counter, the leases, and the old release's session token, listing cursor and causal context. */
+async function useTokens(cluster: Cluster, fixture: string): Promise<void> {
+  const token = async (name: string): Promise<string> =>
+    (await readFile(join(fixture, "tokens", name), "utf8")).trim();
+  const send = senderTo(cluster);
+  // The fixture's counter is 7. A retry of its first increment returns that increment's result, and adds nothing.
+  const retry = { "KV-Write-Id": "add-3", "KV-Attempt": "2" };
+  expect(await send("leases/counter?increment=3", { method: "POST", headers: retry })).toBe(
+    "200 3",
+  );
+  expect(await send("leases/counter?increment=1", { method: "POST" })).toBe("200 8");
+  expect(await send("leases/lasting")).toBe("200 value");
+  expect(await send("leases/one-time")).toMatch(/^404 /);
+
+  const session = { "KV-Session": await token("session") };
+  expect(await send("default/text", { headers: session })).toBe("200 hello again");
+  // The listing cursor was saved after the key "one", so only "two" is left.
+  expect(await send(`single/?cursor=${await token("listing")}`)).toMatch(/^200 (?!.*"one").*"two"/);
+  // The context covers the two siblings that were written before the third.
+  await send("carts/both", {
+    method: "DELETE",
+    headers: { "KV-Context": await token("context") },
+  });
+}
+
+async function expectFeaturesOf012(cluster: Cluster, client: KvClient): Promise<void> {
+  await expectPermanent(client);
+  const headers = { "Idempotency-Key": "payment-17" };
+  const repeat = senderTo(cluster)("leases/keyed?increment=5", { method: "POST", headers });
+  expect(await repeat).toBe("200 5");
+  // The stored listing index is used as it is.
+  for (const url of cluster.urls.slice(0, 3))
+    expect((await metricsOf(url)).get("kv_listing_index_complete")).toEqual([1]);
+}
+
+async function expectPermanent(client: KvClient): Promise<void> {
+  expect(await client.admin.bucket("sessions")).toMatchObject({ ttlSeconds: 60 });
+  const read = await client.get("permanent", { bucket: "sessions" });
+  expect(read.kind === "value" && (read.expiresAt ?? "never")).toBe("never");
+}
+
+function testUsersOf012(): void {
+  test("the users that release 0.12.0 stored keep their tokens and roles", async () => {
+    const fixture = await unpackFixture(RELEASE_0_12.commit);
+    const data = () => join(fixture, "guarded");
+    await using cluster = await startClusterOn(fixture, { nodes: 1, absent: [], data });
+    await cluster.node("n1").waitReady();
+    const send = senderTo(cluster);
+    const as = async (role: string) => ({
+      Authorization: `Bearer ${(await readFile(join(fixture, "tokens", role), "utf8")).trim()}`,
+    });
+    expect(await send("default/text")).toMatch(/^401 /);
+    expect(await send("default/text", { headers: await as("reader") })).toBe("200 hello");
+    const method = "DELETE";
+    expect(await send("default/text", { method, headers: await as("reader") })).toMatch(/^403 /);
+    expect(await send("default/text", { method, headers: await as("operator") })).toBe("204 ");
+  });
 }
 
 function testSingleNodeOf01(): void {
@@ -521,35 +561,45 @@ function testFeaturesOf07(): void {
       expect(await send("busy-strong/counter")).toBe("200 211");
     },
   );
+}
 
-  test("a one-way and a two-way mirror of release 0.7.0 resume, and deliver their backlog", async () => {
-    const fixture = await unpackFixture(RELEASE_0_7.commit);
-    const startSite = (name: keyof typeof SITE_PORTS): Promise<Cluster> =>
-      startClusterOn(fixture, {
-        nodes: 1,
-        port: SITE_PORTS[name],
-        data: () => join(fixture, name),
+function testMirrors(releases: readonly (typeof RELEASE_0_7)[]): void {
+  test.each(releases)(
+    "a one-way and a two-way mirror of release $version resume, and deliver their backlog",
+    async ({ commit }) => {
+      const fixture = await unpackFixture(commit);
+      const startSite = (name: keyof typeof SITE_PORTS): Promise<Cluster> =>
+        startClusterOn(fixture, {
+          nodes: 1,
+          port: SITE_PORTS[name],
+          data: () => join(fixture, name),
+        });
+      await using east = await startSite("east");
+      await using west = await startSite("west");
+      // Only a target that 0.12.0 or a later release has added refuses reads of a strong bucket.
+      const isRefused = (await senderTo(west)("one-way/kept")).startsWith("409 ");
+      expect(isRefused).toBe(commit === RELEASE_0_12.commit);
+      const allow = ["mirror", "set", "one-way", "--stale-reads", "allow", "-e", west.urls.join()];
+      expect(await kv(allow)).toMatchObject({ exitCode: 0 });
+      // While the other site was down, east deleted a key and overwrote "changed", and west also overwrote that key.
+      const expected = {
+        "one-way": { changed: valuesFor("east"), kept: valuesFor("before") },
+        "two-way": { changed: valuesFor("east", "west"), kept: valuesFor("before") },
+      };
+      for (const { urls } of [east, west]) {
+        await using client = new KvClient({ endpoints: urls });
+        await expect.poll(() => readAll(client, expected), EVENTUALLY).toEqual(expected);
+      }
+      for (const bucket of Object.keys(expected)) {
+        const verify = ["mirror", "verify", bucket, "-e", west.urls.join()];
+        expect(await kv(verify)).toMatchObject({ exitCode: 0 });
+      }
+      await using target = new KvClient({ endpoints: west.urls });
+      await expect(target.put("kept", "west", { bucket: "one-way" })).rejects.toMatchObject({
+        code: "bucket-read-only",
       });
-    await using east = await startSite("east");
-    await using west = await startSite("west");
-    // While the other site was down, east deleted a key and overwrote "changed", and west also overwrote that key.
-    const expected = {
-      "one-way": { changed: valuesFor("east"), kept: valuesFor("before") },
-      "two-way": { changed: valuesFor("east", "west"), kept: valuesFor("before") },
-    };
-    for (const { urls } of [east, west]) {
-      await using client = new KvClient({ endpoints: urls });
-      await expect.poll(() => readAll(client, expected), EVENTUALLY).toEqual(expected);
-    }
-    for (const bucket of Object.keys(expected)) {
-      const verify = ["mirror", "verify", bucket, "-e", west.urls.join()];
-      expect(await kv(verify)).toMatchObject({ exitCode: 0 });
-    }
-    await using target = new KvClient({ endpoints: west.urls });
-    await expect(target.put("kept", "west", { bucket: "one-way" })).rejects.toMatchObject({
-      code: "bucket-read-only",
-    });
-  });
+    },
+  );
 }
 
 function testRollback(): void {

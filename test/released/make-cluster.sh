@@ -8,6 +8,8 @@
 # From 0.7.0 on, there are a transfer limit and buckets with partition keys (orders), a full quota (limited) and keys
 # with more writes than a replica remembers (busy-MODE). The file stopped-at has the nodes' last time, in Unix seconds.
 # east and west are two more clusters, of one node each, with a one-way and a two-way mirror that both have a backlog.
+# From 0.12.0 on, the bucket sessions has a default TTL and a permanent key, and an increment had an Idempotency-Key.
+# guarded is a cluster of one node that stores its users, whose tokens are in the folder tokens.
 # From this folder:
 #   git worktree add /tmp/released COMMIT && (cd /tmp/released && npm run setup)
 #   sh make-cluster.sh COMMIT /tmp/released/kv
@@ -27,11 +29,13 @@ start() {
 }
 ready_at() { until curl -fs "$1/readyz" >/dev/null; do sleep 0.2; done; }
 ready() { ready_at "http://127.0.0.1:2480$1"; }
-# start_site NAME PORT
+# start_site NAME PORT OPTION…
 start_site() {
-  faketime -f -1095d "$released" serve --id n1 --listen "127.0.0.1:$2" --peer-listen "127.0.0.1:$(($2 + 1))" \
-    --peers "n1=127.0.0.1:$(($2 + 1))" --data "$1" --pid-file "n$1.pid" >>"$1.log" 2>&1 &
-  ready_at "http://127.0.0.1:$2"
+  site=$1 port=$2
+  shift 2
+  faketime -f -1095d "$released" serve --id n1 --listen "127.0.0.1:$port" --peer-listen "127.0.0.1:$((port + 1))" \
+    --peers "n1=127.0.0.1:$((port + 1))" --data "$site" --pid-file "n$site.pid" "$@" >>"$site.log" 2>&1 &
+  ready_at "http://127.0.0.1:$port"
 }
 # end SIGNAL NUMBER-OR-SITE
 end() {
@@ -74,13 +78,14 @@ kv put merged right -b carts
 kv put job 1 -b jobs --if-absent
 large e 20000 | kv put large - -b jobs
 kv put done 1 -b jobs
-extras= leases= mirrors=
+extras= leases= mirrors= sessions=
 case $(kv --version) in
   0.1.0 | 0.2.0 | 0.3.0) news= ;;
   0.4.0) news=yes ;;
   0.5.0) news=yes extras="export.jsonl cursor-in-snapshot" ;;
   0.6.0) news=yes leases=yes extras="export.jsonl cursor-in-snapshot tokens" ;;
-  *) news=yes leases=yes mirrors=yes extras="export.jsonl cursor-in-snapshot tokens stopped-at east west" ;;
+  0.[789].0 | 0.1[01].0) news=yes leases=yes mirrors=yes extras="export.jsonl cursor-in-snapshot tokens stopped-at east west" ;;
+  *) news=yes leases=yes mirrors=yes sessions=sessions extras="export.jsonl cursor-in-snapshot tokens stopped-at east west guarded" ;;
 esac
 if [ $news ]; then
   # Ten years, so that the cursor is not too old for whoever opens this.
@@ -145,6 +150,11 @@ if [ $mirrors ]; then
       -H "KV-Write-Id: add-$nth" -H "KV-Attempt: $((nth % 5 == 0 ? 2 : 1))"
   done
 fi
+if [ $sessions ]; then
+  kv bucket create sessions --mode strong --ttl-seconds 60
+  kv put permanent value -b sessions --ttl none
+  curl -fsS -X POST "$keys/leases/keyed?increment=5" -o /dev/null -H 'Idempotency-Key: payment-17'
+fi
 # n2 misses the last writes, and n3 has no time to close its directory.
 end TERM 2
 kv del deleted-late
@@ -167,7 +177,7 @@ if [ $mirrors ]; then
   start_site west 11803
   for site in $east $west; do until kv -e $site upgrade status | grep -q "is final"; do sleep 0.2; done; done
   kv -e $east bucket create one-way --mode strong
-  kv -e $east bucket create two-way --mode siblings
+  kv -e $east bucket create two-way --mode siblings --blind-writes overwrite
   for key in changed deleted kept; do
     for bucket in one-way two-way; do kv -e $east put $key before -b $bucket; done
   done
@@ -188,6 +198,15 @@ if [ $mirrors ]; then
   end TERM west
 fi
 
+if [ $sessions ]; then
+  kv user add ada --role operator --users users.json >tokens/operator
+  kv user add shop --role reader --buckets default --users users.json >tokens/reader
+  KV_SECRET=$(large s 32) start_site guarded 11805 --users users.json
+  kv -e http://127.0.0.1:11805 --token-file tokens/operator user import users.json
+  kv -e http://127.0.0.1:11805 --token-file tokens/operator put text hello
+  end TERM guarded
+fi
+
 pack() { tar --sort=name --owner=0 --group=0 --exclude=LOCK --exclude='LOG*' -f packed "$@"; }
 pack -c n1 n2 n3
 if [ $news ]; then
@@ -195,7 +214,7 @@ if [ $news ]; then
   for number in 1 2 3; do ready $number; done
   kv backup create increment --since whole
   if [ "$extras" ]; then
-    for bucket in default carts jobs single news; do kv ls -b $bucket -o jsonl; done >keys.jsonl
+    for bucket in default carts jobs single news $sessions; do kv ls -b $bucket -o jsonl; done >keys.jsonl
     kv export export.jsonl --keys keys.jsonl
   fi
   for number in 1 2 3; do end TERM $number; done

@@ -73,7 +73,7 @@ test("the plan must choose for a bucket of a release that did not record where i
   const created = create(single());
   const buckets = created.buckets
     .entries()
-    .map(([name, { isNDefault: _, ...bucket }]) => [name, bucket] as const);
+    .map(([name, bucket]) => [name, { ...bucket, isNDefault: undefined }] as const);
   const config = { ...created, buckets: new Map(buckets) };
   expect(() => rebalanced(config, GROW)).toThrow("--n orders=3");
   for (const n of [1, 3])
