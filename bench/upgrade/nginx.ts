@@ -33,7 +33,7 @@ export function nginxOf(
         .replaceAll(" resolve ", " ")
         .replaceAll("proxy_pass http://", "proxy_pass https://")
         .replace(
-          "listen 8080;",
+          "listen 0.0.0.0:8080;",
           `listen ${listen} ssl; ssl_certificate ${cert}; ssl_certificate_key ${key};
           proxy_ssl_verify on; proxy_ssl_trusted_certificate ${ca}; proxy_ssl_name quorate;
           proxy_ssl_certificate ${cert}; proxy_ssl_certificate_key ${key}; proxy_connect_timeout 2500ms;`,

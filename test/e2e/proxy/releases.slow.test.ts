@@ -27,8 +27,7 @@ function withPreviousConfig(program: ProxyProgram, host: string): ProxyProgram {
       text
         // An IP address needs no `resolve`, which nginx has only since 1.27.3.
         .replaceAll(/kv\d:7080( resolve\b)?/g, host)
-        .replace(/:?8080/, listen)
-        .replace("access_log /dev/stdout ", 'access_log "" '),
+        .replaceAll(/(0\.0\.0\.0)?:8080/g, listen),
   };
 }
 

@@ -18,7 +18,11 @@ test.skipIf(!needsPreviousReleases())(
     await using cluster = await startCluster({ nodes: 1, main: () => main });
     await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
     await untilFinalised(cluster, client);
-    for (const mode of MODES) await client.admin.putBucket(mode, { mode, ...(mode === "siblings" && { blindWrites: "overwrite" }) });
+    for (const mode of MODES)
+      await client.admin.putBucket(mode, {
+        mode,
+        ...(mode === "siblings" && { blindWrites: "overwrite" }),
+      });
     const node = cluster.node("n1");
 
     const live = new Set<string>();
