@@ -33,8 +33,7 @@ export interface BatchModules extends ProtocolModules {
   readonly singleReads: AdmissionQueue;
 }
 
-interface RunningGroup {
-  readonly keys: KeyGroup;
+interface RunningGroup extends KeyGroup {
   /** The indexes of the reads that have found a large value, and continue as single operations. */
   readonly dropped: Set<number>;
 }
@@ -93,21 +92,13 @@ export class Batch {
     const { admission, telemetry } = this.#modules;
     const [{ item: request, target }] = items;
     const { mode } = target.properties;
-    const keys: KeyGroup = { count: items.length, errors: [] };
     const dropped = new Set<number>();
-    const group = { keys, dropped };
+    const group: RunningGroup = { count: items.length, errors: [], dropped };
     const route = (config: ClusterConfig) => {
       if (config !== planned) throw new OutdatedPlan();
       return { mode, needsLease, keys: items };
     };
-    const operation = {
-      op,
-      access: request.kind,
-      request,
-      timeoutMs: this.#leftMs,
-      group: keys,
-      route,
-    };
+    const operation = { op, access: request.kind, request, timeoutMs: this.#leftMs, group, route };
     let failure: KvError | undefined;
     try {
       await admission.run(operation, (admitted, deadline) => {
@@ -118,7 +109,7 @@ export class Batch {
       if (error instanceof OutdatedPlan) return this.#startUngrouped(items);
       failure = asKvError(error, request, telemetry);
     }
-    telemetry.metrics.batchItems.with("grouped").add(keys.count);
+    telemetry.metrics.batchItems.with("grouped").add(group.count);
     telemetry.metrics.batchItems.with("dropped").add(dropped.size);
     for (const item of items) if (!dropped.has(item.at)) this.#finishGrouped(item, mode, failure);
   }
@@ -147,11 +138,11 @@ export class Batch {
     const { admission, telemetry } = this.#modules;
     if (cause instanceof LargeRecord) {
       group.dropped.add(at);
-      // This decrements `keys.count`, which is therefore the number of keys still in the group.
-      admission.inflight.releaseKey(group.keys);
+      // This decrements `group.count`, which is therefore the number of keys still in the group.
+      admission.inflight.releaseKey(group);
       this.#singles.set(at, this.#runSingle({ at, item }));
     } else {
-      group.keys.errors.push(this.fail({ at, item }, asKvError(cause, item, telemetry)));
+      group.errors.push(this.fail({ at, item }, asKvError(cause, item, telemetry)));
     }
   }
 

@@ -162,31 +162,28 @@ export function kindOf(allowance: Allowance, valueBytes: number): RequestKind {
   return allowance === "renewal" ? "renewal" : "release";
 }
 
-/** Runs the write, under the id that its `Idempotency-Key` stands for if it has one. */
-function startWrite(
-  exchange: Exchange,
-  requested: WriteRequest,
-  modules: RouteModules,
-): Promise<WriteResult> {
-  const writeId = derivedIdOf(exchange);
-  const writing = modules.operations.write(writeId ? { ...requested, writeId } : requested);
-  return preventProxyRetry(requested, writing);
-}
-
 /**
- * Turns a 503 with an unknown outcome into `write-unknown`, which proxies do not retry.
+ * Runs the write, under the id that its `Idempotency-Key` stands for if it has one. A 503 with an unknown outcome becomes
+ * `write-unknown`, which proxies do not retry.
  *
  * A node that was paused during a write may return 503 although the write was applied. A proxy resends the request
  * unchanged after a 503, still as a first attempt, so the next node could report `not-applied` or count an increment
  * twice. A request that is already marked as a retry keeps its 503, because it is resent with that mark.
  */
-function preventProxyRetry<T>({ attempt }: WriteRequest, writing: Promise<T>): Promise<T> {
-  return writing.catch((error: unknown) => {
-    const isInDoubt =
-      error instanceof KvError && error.status === 503 && error.outcome === "unknown";
-    if (!isInDoubt || attempt > 1) throw error;
-    throw new KvError("write-unknown", error.message, {}, { cause: error });
-  });
+function startWrite(
+  exchange: Exchange,
+  requested: WriteRequest,
+  { operations }: RouteModules,
+): Promise<WriteResult> {
+  const writeId = derivedIdOf(exchange);
+  return operations
+    .write(writeId ? { ...requested, writeId } : requested)
+    .catch((error: unknown) => {
+      const isInDoubt =
+        error instanceof KvError && error.status === 503 && error.outcome === "unknown";
+      if (!isInDoubt || requested.attempt > 1) throw error;
+      throw new KvError("write-unknown", error.message, {}, { cause: error });
+    });
 }
 
 /** Parses what all writes have in common. */
