@@ -103,6 +103,7 @@ export class Attempt {
   #timestamp = NO_TIMESTAMP;
   /** A lock has failed for good, so those that still wait give up. */
   #hasFailed = false;
+  #runningLocks = 0;
   #fastestLockMs = Infinity;
   #preparing: Promise<void> | undefined;
   /** What each locked key of a full bucket would add to it. */
@@ -113,6 +114,10 @@ export class Attempt {
     plan: TransactionPlan,
     modules: AttemptModules,
   ) {
+    assert(
+      plan.participants.every(({ n }) => n <= strategy.primary.n),
+      "no key has more replicas than the primary, which stores the decision",
+    );
     this.#strategy = strategy;
     this.#id = `${strategy.order === "wide" ? wideName(plan.beganAtMs, name) : name}/`;
     this.#patienceMs = patienceMs;
@@ -228,6 +233,7 @@ export class Attempt {
   async #lock(participant: Participant, mode: LockMode): Promise<AttemptEnd | undefined> {
     const { primary, claim } = this.#strategy;
     const { anchor, beganAtMs, configVersion, contentHash, locksUntil, span, until } = this.#plan;
+    this.#assertMayLock(participant, mode);
     const { key, condition, write } = participant;
     const step: LockStep = {
       kind: "lock",
@@ -261,6 +267,7 @@ export class Attempt {
     };
     const sentAt = this.#modules.clock.now();
     let result: StepResult;
+    this.#runningLocks += 1;
     try {
       result = await runStep({ key, step, write, afterWait }, scope, this.#modules);
     } catch (error) {
@@ -268,6 +275,8 @@ export class Attempt {
         return this.#conflictAt(participant);
       this.#hasFailed = true;
       throw error;
+    } finally {
+      this.#runningLocks -= 1;
     }
     const { intent } = result;
     if (intent !== undefined && intent.kind !== "committed" && intent.id.startsWith(this.#id)) {
@@ -276,6 +285,19 @@ export class Attempt {
     }
     if (!mayStillRun) this.#possiblyLocked.delete(participant);
     return this.#refusalIn(result, participant) ?? this.#conflictAt(participant, result);
+  }
+
+  #assertMayLock(participant: Participant, mode: LockMode): void {
+    const { primary, claim } = this.#strategy;
+    assert(!this.mayHaveCommitted, "no key is locked after the commit step");
+    if (participant === primary) return;
+    assert(this.passed.has(primary), "the primary's intent is chosen before any other is placed");
+    if (mode !== "wait") return;
+    const { participants } = this.#plan;
+    const lastLocked = participants.findLastIndex(
+      (one) => this.passed.has(one) && (one !== primary || claim !== "ticket"),
+    );
+    assert(lastLocked < participants.indexOf(participant), "unlimited waits follow the lock order");
   }
 
   #noteLock(
@@ -315,6 +337,13 @@ export class Attempt {
   async #commit(): Promise<AttemptEnd> {
     const [plan, modules, id] = [this.#plan, this.#modules, this.#id];
     const { primary, claim } = this.#strategy;
+    assert(this.passed.size === plan.participants.length, "all keys are locked at the commit");
+    assert(
+      plan.anchor === undefined ||
+        this.hasNoEarlierCommit ||
+        (claim === "ticket" && primary === plan.anchor),
+      "the anchor rules out an earlier commit, at its lock or with its ticket",
+    );
     const others = plan.participants.filter((one) => one !== primary);
     // The commit record lists only the written keys. The locks of keys that were only checked are just released.
     const secondaries = others.filter(({ write }) => write).map(({ key }) => keyTextOf(key));
@@ -385,6 +414,7 @@ export class Attempt {
 
   /** Drops this attempt's intents. A step that fails is ignored: the key's replicas resolve what it leaves. */
   async #release(participants: readonly Participant[]): Promise<void> {
+    assert(this.#runningLocks === 0, "no lock step runs during a release, which it could follow");
     const step = { kind: "release", id: this.#id } as const;
     const sentAt = this.#modules.clock.now();
     await awaitAll(

@@ -91,6 +91,10 @@ export async function runTransaction(
         if (attempt.commitMs !== undefined) strategies.noteCommit(attempt.commitMs);
       });
       isSettled = true;
+      assert(
+        attempt.mayHaveCommitted === (end.kind === "committed" || end.kind === "lost"),
+        "an attempt that is rejected, a repeat or in conflict can never commit",
+      );
       if (end.kind === "committed") return { timestamp: end.timestamp, isRepeated: false };
       if (end.kind === "repeated")
         return await earlierOutcome(await resolveDoubt(end.earlier, plan, modules), plan, modules);

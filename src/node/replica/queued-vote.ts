@@ -1,3 +1,4 @@
+import { assert } from "../../core/assert.ts";
 import type { HistoryReport } from "../../core/attempts/attempt.ts";
 import type { Durability } from "../../core/buckets/bucket.ts";
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
@@ -83,6 +84,9 @@ export class QueuedVote implements QueuedWrite {
       this.#vote = { kind: "ok", value: preemption(register, fence()) };
       return stored;
     }
+    const before = register?.accepted ?? NO_BALLOT;
+    assert(granted.accepted >= before, "a vote never replaces a proposal with an earlier one");
+    assert(granted.promised >= ballot, "a granted ballot is promised");
     // Only phase 1 returns the register.
     this.#vote =
       request.kind === "accept" ? GRANTED : { kind: "ok", value: this.#promised(request, granted) };

@@ -1,5 +1,6 @@
-import type { Mutant } from "./mutant.ts";
+import { withoutAssertions, type Mutant } from "./mutant.ts";
 
+const UNCHECKED_COMMITS = withoutAssertions("src/node/replica/store/commit-queue");
 const FSYNC_OFF: Mutant = {
   breaks: "writes are acknowledged before they are on disk",
   seeds: 50,
@@ -8,6 +9,7 @@ const FSYNC_OFF: Mutant = {
   // Metadata stays durable. Otherwise a power cut could take the bucket with it, and leave nothing to check.
   find: "if (!needsFsync(content))",
   replace: "if (metadata.length === 0)",
+  also: [UNCHECKED_COMMITS],
 };
 
 /** Mutants of the handling of data loss, corruption and disk errors. */
@@ -19,6 +21,7 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     ...FSYNC_OFF,
     breaks: "writes are acknowledged seconds before they are on disk",
     also: [
+      UNCHECKED_COMMITS,
       {
         file: "src/node/wiring/node",
         find: "store.put(Directory.ceilingWrite(ceiling))",

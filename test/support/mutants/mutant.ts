@@ -8,6 +8,15 @@ export interface Edit {
   readonly replace: string;
 }
 
+/** For a mutant that an assertion in this file would stop before a checker could see its effect. */
+export function withoutAssertions(file: string): Edit {
+  return {
+    file,
+    find: "import { assert } from",
+    replace: "const assert = () => {}; import {} from",
+  };
+}
+
 /** A deliberately faulty build: the edit, what it breaks, and which checkers must detect it. */
 export interface Mutant extends Edit {
   readonly breaks: string;

@@ -1,4 +1,9 @@
-import type { Mutant } from "./mutant.ts";
+import { withoutAssertions, type Mutant } from "./mutant.ts";
+
+const UNCHECKED_VOTES = [
+  withoutAssertions("src/node/replica/queued-vote"),
+  withoutAssertions("src/node/replica/store/key-commit"),
+];
 
 /** Mutants of the protocol that makes each key of a strong bucket a linearizable register. */
 export const STRONG: Readonly<Record<string, Mutant>> = {
@@ -9,6 +14,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     file: "src/core/version/strong/strong",
     find: "return ballot > promised",
     replace: "return ballot > accepted",
+    also: UNCHECKED_VOTES,
   },
   "promise-not-kept": {
     breaks: "a replica accepts a ballot that it has promised to reject",
@@ -18,6 +24,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     file: "src/core/version/strong/strong",
     find: "proposal.accepted >= stored.promised",
     replace: "proposal !== stored",
+    also: UNCHECKED_VOTES,
   },
   "promise-not-synced": {
     breaks: "a replica loses its promises in a power loss",

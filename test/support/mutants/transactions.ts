@@ -1,4 +1,4 @@
-import type { Edit, Mutant } from "./mutant.ts";
+import { withoutAssertions, type Edit, type Mutant } from "./mutant.ts";
 
 const RESOLVE = "src/coordinator/intents/resolve";
 const ATTEMPT = "src/coordinator/transactions/attempt";
@@ -34,7 +34,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     find: 'const primaryLock = this.#lock(primary, claim === "try" ? "try" : "wait");',
     replace:
       'return (await awaitAll(this.#plan.participants.map((it) => this.#lock(it, "wait")))).find(Boolean); const primaryLock = undefined;',
-    also: [WITHOUT_BALLOT],
+    also: [withoutAssertions(ATTEMPT), WITHOUT_BALLOT],
   },
   "primary-id-without-ballot": {
     ...WITHOUT_BALLOT,
@@ -46,6 +46,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     find: "const { intent } = result;",
     replace:
       "if (!write && participant !== primary) await this.#release([participant]); const { intent } = result;",
+    also: [withoutAssertions(ATTEMPT)],
   },
   "expiry-ignores-intent": {
     breaks: "a value expires although a transaction that has checked it may still commit",
@@ -59,7 +60,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     find: " || timestamp <= (registerValue?.timestamp ?? NO_TIMESTAMP)",
     replace: "",
     // As after a resync, when the key's write history is too short to stop the lock.
-    also: [ONLY_ANCHOR_LOOKS_UP],
+    also: [withoutAssertions(BATCH), ONLY_ANCHOR_LOOKS_UP],
   },
   "empty-register-trusted": {
     breaks: "a proposer that remembers an empty register reports no intent without a proposal",
@@ -72,6 +73,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/sequencer/strong/proposal",
     find: "nextTimestamp(found, timestamp)",
     replace: "nextTimestamp(prepared, timestamp)",
+    also: [withoutAssertions(BATCH)],
   },
   "commit-record-forgotten-early": {
     ...FORGOTTEN_EARLY,
@@ -177,6 +179,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     file: STEPS,
     find: "intent !== removed",
     replace: "false",
+    also: [withoutAssertions(BATCH)],
   },
   "checks-take-turns": {
     breaks: "a check waits for the other checks of its key",
@@ -189,7 +192,10 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     file: LIST,
     find: "? isExclusive : locksKey",
     replace: "? () => false : locksKey",
-    also: [{ file: LIST, find: "locks.length === 1 ||", replace: "true ||" }],
+    also: [
+      withoutAssertions(BATCH),
+      { file: LIST, find: "locks.length === 1 ||", replace: "true ||" },
+    ],
   },
   "checks-overtake-writer": {
     breaks: "a stream of checks starves a write",
@@ -220,12 +226,14 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     file: STEPS,
     find: "return prepared.isDue === true ||",
     replace: "if (this.#step.redeems) return false; return prepared.isDue === true ||",
+    also: [withoutAssertions(BATCH)],
   },
   "redeem-keeps-timestamp": {
     breaks: "a ticket's commit writes a version below the counter's",
     file: STEPS,
     find: "Math.max(step.timestamp, assigned.timestamp)",
     replace: "step.timestamp",
+    also: [withoutAssertions(BATCH)],
   },
   "redeem-ignores-bounds": {
     breaks: "two tickets sell the last item twice",

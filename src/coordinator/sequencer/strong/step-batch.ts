@@ -1,5 +1,6 @@
 import { assert } from "../../../core/assert.ts";
 import type { KvError } from "../../../core/errors.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../../core/hlc.ts";
 import type { WritePurpose } from "../../../core/limits/free-space.ts";
 import type { SequencerResponse } from "../../../core/messages/sequencer.ts";
 import {
@@ -24,6 +25,8 @@ import {
 import { nextTimestamp, type Prepared } from "./prepared.ts";
 import type { RegisterHistory } from "./register-history.ts";
 import { StepEvaluator, type Effect } from "./step-effect.ts";
+
+type Register = Pick<Prepared, "intents" | "registerValue">;
 
 interface Member {
   readonly plan: SequencerPlan;
@@ -118,6 +121,7 @@ export class StepBatch implements OperationBatch {
       const applied = member.effect.change?.({ timestamp, latest: assigned.latest });
       if (applied === undefined) continue;
       const { registerValue, intents = register.intents } = applied;
+      assertStep(register, { registerValue, intents }, timestamp);
       // Usually there is one step, and nothing needs the register after it.
       if (member === this.#members.at(-1)) return { registerValue, intents };
       const isDue = mayBeDue(register, { registerValue, intents });
@@ -146,6 +150,18 @@ export class StepBatch implements OperationBatch {
   }
 }
 
+/** What every step preserves, in whatever order and however often the steps arrive. */
+function assertStep(before: Register, after: Register, assigned: HlcTimestamp): void {
+  const version = before.registerValue?.timestamp ?? NO_TIMESTAMP;
+  assert(assigned > version, "a step's timestamp is above the key's version");
+  const addedIntents = after.intents.length - before.intents.length;
+  assert(Math.abs(addedIntents) <= 1, "a step adds or removes only its own intent");
+  if (after.registerValue === before.registerValue) return;
+  assert(!after.intents.some(locksKey), "a locked value stays until its lock is released");
+  const next = after.registerValue?.timestamp ?? NO_TIMESTAMP;
+  assert(next >= version, "a step never replaces a version with an older one");
+}
+
 function beginsWrite(step: Step): boolean {
   return step.kind === "lock" && step.writes;
 }
@@ -159,10 +175,7 @@ function looksUpWriteId(step: Step): boolean {
  * Only `Proposal` judges expiry, once per round. Its verdict does not cover a new TTL, nor a value that has lost its
  * last lock. An increment on top of such a value could be acknowledged, and vanish with it at once.
  */
-function mayBeDue(
-  before: Prepared,
-  { registerValue, intents }: Pick<Prepared, "intents" | "registerValue">,
-): boolean {
+function mayBeDue(before: Prepared, { registerValue, intents }: Register): boolean {
   if (registerValue?.expires !== true) return false;
   const isUnlocked = before.intents.some(locksKey) && !intents.some(locksKey);
   const hasNewTtl = registerValue.version.expiresAt !== before.registerValue?.version.expiresAt;

@@ -1,3 +1,4 @@
+import { assert } from "../../../core/assert.ts";
 import type { ReplicaResponse, Failure, OnResponse, Refusal } from "../../../core/response.ts";
 import type { MaintenanceWrite, WritePurpose } from "../../../core/limits/free-space.ts";
 import { reserveWriteOfRecord } from "../../../core/usage/reserve-writes.ts";
@@ -175,6 +176,8 @@ export class CommitQueue {
   /** The current call of `#run`; undefined while the queue is idle. */
   #running: Promise<void> | undefined;
   #isRunScheduled = false;
+  /** A batch has been taken, and has neither been stored nor failed. */
+  #isCommitting = false;
   #state: "open" | "closing" | "failed" = "open";
   /**
    * Whether any batch since opening had no fsync. If so, a record that looks stored may not be durable, so `planBatch`
@@ -495,6 +498,9 @@ export class CommitQueue {
   /** Stores one batch: merge, assemble, write, respond. */
   async #commit(writers: readonly QueuedWrite[], puts: readonly WaitingPut[]): Promise<void> {
     const { clock, space, storage, telemetry } = this.#modules;
+    assert(!this.#isCommitting, "only one batch is in progress at a time");
+    assert(this.#state !== "failed", "no batch follows a failed one");
+    this.#isCommitting = true;
     const takenAt = clock.now();
     const budget = new BatchBudget(space.largeBytesMax, telemetry);
     const commits = await this.#merger.merge(KeyCommit.group(writers, this.#modules), budget);
@@ -508,6 +514,8 @@ export class CommitQueue {
     } catch (error) {
       this.#fail(batch, error);
       return;
+    } finally {
+      this.#isCommitting = false;
     }
 
     this.#markStored(batch);
@@ -528,10 +536,19 @@ export class CommitQueue {
     const { changeLog, commitPosition, history } = this.#modules;
     const expired = flatten(puts.map((put) => (put.kind === "expiry" ? put.expired : undefined)));
     const copied = flatten(puts.map((put) => put.copied));
+    assert(copied.length === 0 || commits.length === 0, "a copy has a batch of its own");
     const records = copied.length > 0 ? copied : commits;
     const logEntries = changeLog.stage(records, expired, puts);
     const content = { writers, commits, metadata: puts, changeLog: logEntries };
     const { durability, writes } = planBatch(content, this.#buffered);
+    assert(
+      durability !== "buffered" || writers.every((writer) => writer.durability !== "sync"),
+      "a writer that asks for fsync gets it",
+    );
+    assert(
+      durability !== "synced" || (copied.length === 0 && !commits.some((it) => it.isChanged)),
+      "an fsync of changed records advances the commit position",
+    );
     if (durability === "tracked") writes.push(commitPosition.positionWrite());
     writes.push(...logEntries.writes);
     this.#updateTrees(commits, copied, writes);

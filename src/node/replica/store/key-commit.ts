@@ -209,6 +209,8 @@ export class KeyCommit {
    * be current, because the response to a later Paxos prepare in the batch reads them, as for the rest of a lease.
    */
   #setMerged(merged: KvRecord | undefined): void {
+    if (this.merged?.mode === "strong" && merged?.mode === "strong")
+      assert(merged.promised >= this.merged.promised, "a register never takes back a promise");
     this.#modules.leases.note(this.key, this.merged, merged);
     this.#modules.intentLog.note(this.key);
     this.#modules.intents.note(this.keyText, this.merged, merged);
@@ -310,6 +312,7 @@ export class KeyCommit {
       assert(!this.isChanged, "deleting a row of the expiry index changes no record");
       return undefined;
     }
+    assert(!this.needsValues, "a record is stored only with the values that survive its merge");
     if (merged === undefined)
       return this.isChanged ? { key, value: undefined, replacedBytes } : undefined;
     return {

@@ -1,3 +1,4 @@
+import { assert } from "../../../core/assert.ts";
 import type { Instant } from "../../../ports/clock.ts";
 import { respondTo, type QueuedWrite } from "./commit-requests.ts";
 
@@ -91,5 +92,6 @@ class WriteQueue {
       taken.push(waiting);
     }
     this.#writes = count === this.#writes.length ? [] : this.#writes.slice(count);
+    assert(this.#writes.length > 0 || this.bytes === 0, "an empty queue counts no bytes");
   }
 }
