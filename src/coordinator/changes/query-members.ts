@@ -99,7 +99,7 @@ export function queryMembers<T>(
       if ((maySkipStragglers || [...pending].every(isSilent)) && isEnough(responses)) end();
     };
     const unsubscribe = deadline.subscribe(end);
-    if (deadline.passed || nodes.length === 0) return end();
+    if (deadline.isPast(deadline.at) || nodes.length === 0) return end();
     const send = (node: NodeId): void => {
       sendTo(replicas.of(node), node, (response) => {
         if (isEnded) return;

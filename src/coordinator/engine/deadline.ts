@@ -30,14 +30,11 @@ export const TIMER_GRAIN_MS = 1;
  * The deadline of an operation: absolute, and passed down to every step. It also records the operation's phases for the
  * log, and carries its span.
  *
- * Its instants are ordered: `begunAt`, `at` (when it passes), `endsAt`, `countsUntil`. Usually `at` equals `endsAt`.
- *
- * The `Engine` times the rounds. A deadline sets a timer of its own only for another kind of wait; until then, `passed`
- * reads the clock.
+ * It never moves. A wait that must end earlier takes a limit of its own, such as {@link halfway}.
  */
 export class Deadline {
   readonly begunAt: Instant;
-  /** The end of the operation's full timeout. After {@link halve}, the effective deadline is earlier. */
+  readonly at: Instant;
   readonly endsAt: Instant;
   /**
    * A quorum that is met before this instant still counts. It may be after `endsAt`: a stalled process reads responses
@@ -51,12 +48,9 @@ export class Deadline {
   /** Of the operation on this node that this is a part of. Its log line shows these rounds too. */
   parent: Deadline | undefined;
   readonly #clock: Clock;
-  #at: Instant;
   #phases: PhaseSource[] | undefined;
   #timer: Timer | undefined;
-  #isCancelled = false;
-  #hasPassed = false;
-  #subscribers: Set<() => void> | undefined;
+  #hasTimedOut = false;
 
   /** @param timeoutMsMax the time until {@link countsUntil} */
   constructor(clock: Clock, timeoutMs: number, timeoutMsMax = timeoutMs, span?: Span) {
@@ -66,58 +60,36 @@ export class Deadline {
     this.begunAt = now;
     this.endsAt = now + timeoutMs;
     this.countsUntil = now + timeoutMsMax;
-    this.#at = this.endsAt;
+    this.at = this.endsAt;
   }
 
-  /** When the deadline passes: `endsAt`, or earlier between {@link halve} and {@link restoreFullTimeout}. */
-  get at(): Instant {
-    return this.#at;
+  /** The instant at which half of the time that is left now has been used. */
+  halfway(now: Instant): Instant {
+    return this.endsAt - (this.endsAt - now) / 2;
   }
 
-  /** Like `at`, but never in the future once the deadline has passed. */
-  get dueAt(): Instant {
-    return this.#hasPassed ? this.begunAt : this.#at;
+  /** Once it is set, the operation's rounds and waits end at once, whatever their limits. */
+  get hasTimedOut(): boolean {
+    return this.#hasTimedOut;
   }
 
-  /**
-   * Makes the deadline pass after half of the time that is left, unless {@link restoreFullTimeout} is called before. A
-   * sequencer does this while it has not written yet: if it is stuck, the coordinator has the other half to try another
-   * replica.
-   */
-  halve(): void {
-    const now = this.#clock.now();
-    this.#checkClock(now);
-    const leftMs = (this.endsAt - now) / 2;
-    this.#at = this.endsAt - leftMs;
-    if (this.#timer === undefined) return;
-    this.#timer.cancel();
-    this.#timer = this.#passAfter(leftMs);
+  /** A round may time out slightly before its limit. The operation must then not go on as if it had time left. */
+  timeOut(): void {
+    this.#hasTimedOut = true;
   }
 
-  /**
-   * Undoes {@link halve}, but a deadline that has passed stays passed. The timer is only reset when it fires,
-   * since most operations end before that.
-   */
-  restoreFullTimeout(): void {
-    if (this.#timer === undefined) this.#checkClock(this.#clock.now());
-    this.#at = this.endsAt;
-  }
-
-  /** A round may time out slightly before `at`. The operation must then not go on as if it had time left. */
-  expire(): void {
-    this.#hasPassed = true;
-  }
-
-  get passed(): boolean {
-    if (this.#timer === undefined) this.#checkClock(this.#clock.now());
-    return this.#hasPassed;
+  isPast(until: Instant): boolean {
+    return this.#hasTimedOut || this.#clock.now() >= until;
   }
 
   /** Calls the action when the deadline passes. @returns the function that unsubscribes */
   subscribe(action: () => void): () => void {
-    this.#setTimer();
-    const subscribers = (this.#subscribers ??= new Set()).add(action);
-    return () => subscribers.delete(action);
+    const timer = this.#clock.after(Math.max(0, this.at - this.#clock.now()), () => {
+      this.timeOut();
+      action();
+    });
+    this.#timer = timer;
+    return () => timer.cancel();
   }
 
   /** Of the rounds that a batch runs in one fan-out, the log shows one that has failed, or else the slowest. */
@@ -151,60 +123,37 @@ export class Deadline {
     return this.#phases?.map((phase) => phase.toLog()) ?? [];
   }
 
-  /** Settles as the promise does, unless the deadline passes first; `phase` names the wait in the log. */
-  race<T>(promise: Promise<T>, phase: string): Promise<T | "deadline"> {
+  /** Settles as the promise does, unless `until` comes first; `phase` names the wait in the log. */
+  race<T>(promise: Promise<T>, phase: string, until = this.endsAt): Promise<T | "deadline"> {
     const begun = this.#clock.now();
     let ms: number | undefined;
     const span = this.span?.child(spanNameOf(phase));
     const ended = (): void => {
-      if (ms === undefined) span?.end(this.#hasPassed ? "deadline" : undefined);
+      if (ms === undefined) span?.end(this.#hasTimedOut ? "deadline" : undefined);
       ms ??= Math.round(this.#clock.now() - begun);
     };
     this.#record({ toLog: () => ({ phase, ms: ms ?? Math.round(this.#clock.now() - begun) }) });
     return new Promise((resolve, reject) => {
-      if (this.passed) resolve("deadline");
-      const unsubscribe = this.subscribe(() => {
+      const giveUp = (): void => {
+        this.timeOut();
         ended();
         resolve("deadline");
-      });
+      };
+      const timer = this.isPast(until) ? undefined : this.#clock.after(until - begun, giveUp);
+      if (timer === undefined) giveUp();
       // Handle the promise even after the deadline: an unhandled rejection would terminate the process.
       promise
         .finally(() => {
           ended();
-          unsubscribe();
+          timer?.cancel();
         })
         .then(resolve, reject);
     });
   }
 
-  /** Call this when the operation has ended. Nothing is notified afterwards, and `passed` no longer changes. */
+  /** Call this when the operation has ended. */
   cancel(): void {
-    this.#isCancelled = true;
     this.#timer?.cancel();
-  }
-
-  /** Sets `#hasPassed` from the clock while there is no timer to set it. */
-  #checkClock(now: Instant): void {
-    if (this.#timer !== undefined || this.#isCancelled) return;
-    if (now >= this.#at) this.#hasPassed = true;
-  }
-
-  #setTimer(): void {
-    if (this.#timer !== undefined || this.#isCancelled) return;
-    this.#timer = this.#passAfter(Math.max(0, this.#at - this.#clock.now()));
-  }
-
-  #passAfter(ms: number): Timer {
-    return this.#clock.after(ms, () => {
-      const leftMs = this.#at - this.#clock.now();
-      // `restoreFullTimeout` has moved the deadline since the timer was set.
-      if (leftMs >= TIMER_GRAIN_MS) {
-        this.#timer = this.#passAfter(leftMs);
-        return;
-      }
-      this.#hasPassed = true;
-      this.#subscribers?.forEach((action) => action());
-    });
   }
 }
 

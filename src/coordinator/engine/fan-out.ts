@@ -342,7 +342,7 @@ export class FanOut<I, T> implements Scheduled {
     const { deadline } = round;
     round.finish(end, now - this.#begunAt, this.#id);
     deadline.recordRound(round);
-    if (end === "deadline") deadline.expire();
+    if (end === "deadline") deadline.timeOut();
     this.#ended.push(round);
     if (end !== "met") this.#outcome = end;
     if (deadline === this.#outbox.traced && --this.#tracedPending === 0)

@@ -38,11 +38,11 @@ export class Outbox<I, T> {
     this.phase = phase;
     this.rounds = [round];
     this.batch = deadline.batch;
-    this.deadline = deadline.dueAt;
+    this.deadline = round.dueAt;
     this.bytes = bytes;
     this.traced = deadline.span === undefined ? undefined : deadline;
     this.#bucket = sharedKey && bucketOfRecordKey(sharedKey);
-    this.#deadlineMin = earliestFor(deadline);
+    this.#deadlineMin = earliestFor(round);
   }
 
   /** @returns false if the round does not fit */
@@ -53,8 +53,8 @@ export class Outbox<I, T> {
       return false;
     if (deadline.batch !== this.batch) return false;
     if (deadline.span !== undefined && (this.traced ?? deadline) !== deadline) return false;
-    const earliest = Math.min(this.deadline, deadline.dueAt);
-    const deadlineMin = Math.max(this.#deadlineMin, earliestFor(deadline));
+    const earliest = Math.min(this.deadline, round.dueAt);
+    const deadlineMin = Math.max(this.#deadlineMin, earliestFor(round));
     if (earliest < deadlineMin || !isInBucket(sharedKey, this.#bucket)) return false;
     this.rounds.push(round);
     this.deadline = earliest;
@@ -65,7 +65,8 @@ export class Outbox<I, T> {
   }
 }
 
-function earliestFor({ at, batch, begunAt, dueAt }: Deadline): Instant {
-  const slackMs = Math.max(0, at - begunAt) * SLACK_SHARE;
+function earliestFor<I, T>({ deadline, dueAt, until }: Round<I, T>): Instant {
+  const { batch, begunAt } = deadline;
+  const slackMs = Math.max(0, until - begunAt) * SLACK_SHARE;
   return dueAt - (batch === undefined ? Math.min(slackMs, SINGLE_SLACK_MS_MAX) : slackMs);
 }

@@ -59,6 +59,8 @@ interface RoundOptions<I, T, Q> {
   readonly first?: number;
   readonly quorum: Q;
   readonly deadline: Deadline;
+  /** When the round times out. Default: at the deadline. */
+  readonly until?: Instant | undefined;
   /** For requests whose response times differ from those of single keys. Default: the engine's. */
   readonly hedging?: Hedging;
 }
@@ -79,6 +81,7 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
   readonly first: number;
   readonly quorum: Q;
   readonly deadline: Deadline;
+  readonly until: Instant;
   readonly hedging: Hedging | undefined;
   /** In the order in which they are contacted, once the round has started. */
   replicas: readonly NodeId[];
@@ -99,7 +102,13 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
     this.first = options.first ?? options.replicas.length;
     this.quorum = options.quorum;
     this.deadline = options.deadline;
+    this.until = options.until ?? options.deadline.endsAt;
     this.hedging = options.hedging;
+  }
+
+  /** Like `until`, but in the past if the operation has timed out. */
+  get dueAt(): Instant {
+    return this.deadline.hasTimedOut ? this.deadline.begunAt : this.until;
   }
 
   /** What the round's operation awaits. */

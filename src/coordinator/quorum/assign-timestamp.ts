@@ -7,6 +7,7 @@ import type { Dot } from "../../core/version/dot.ts";
 import { leaseOf } from "../../core/version/strong/lease.ts";
 import { ttlMsOf, type Version } from "../../core/version/version.ts";
 import type { Ballot } from "../../core/version/strong/ballot.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
 import { StorageError } from "../../ports/storage.ts";
 import { writeFailure, type WritePlan } from "./replicate.ts";
@@ -34,8 +35,9 @@ export interface AssignedTimestamp {
 export function assignTimestamp(
   plan: WritePlan,
   timestamps: Timestamps,
+  until: Instant,
 ): AssignedTimestamp | Promise<AssignedTimestamp> {
-  const own = runAssignment(plan, timestamps, assignOwn);
+  const own = runAssignment(plan, timestamps, assignOwn, until);
   if (own instanceof Promise) return own.then((it) => withLimits(plan, it, timestamps));
   return withLimits(plan, own, timestamps);
 }
@@ -51,7 +53,7 @@ export function assignPromptly(
   plan: WritePlan,
   timestamps: Timestamps,
 ): (AssignedTimestamp & Dot) | Promise<AssignedTimestamp & Dot> {
-  const dot = runAssignment(plan, timestamps, assignDot);
+  const dot = runAssignment(plan, timestamps, assignDot, plan.deadline.endsAt);
   if (dot instanceof Promise) return dot.then((it) => dotWithLimits(plan, it, timestamps));
   return dotWithLimits(plan, dot, timestamps);
 }
@@ -84,18 +86,20 @@ function runAssignment<T>(
   plan: WritePlan,
   timestamps: Timestamps,
   assign: (timestamps: Timestamps) => T | Promise<T>,
+  until: Instant,
 ): T | Promise<T> {
   try {
     const result = assign(timestamps);
-    return result instanceof Promise ? awaitCeiling(plan, result) : result;
+    return result instanceof Promise ? awaitCeiling(plan, result, until) : result;
   } catch (error) {
     throw forAttempt(error, plan.attempt);
   }
 }
 
-async function awaitCeiling<T>(plan: WritePlan, assigned: Promise<T>): Promise<T> {
+async function awaitCeiling<T>(plan: WritePlan, assigned: Promise<T>, until: Instant): Promise<T> {
+  const wait = { phase: "lease", what: "its timestamp ceiling", until };
   try {
-    return await awaitPersisted(plan, assigned, { phase: "lease", what: "its timestamp ceiling" });
+    return await awaitPersisted(plan, assigned, wait);
   } catch (error) {
     throw forAttempt(error, plan.attempt);
   }
@@ -110,11 +114,11 @@ async function awaitCeiling<T>(plan: WritePlan, assigned: Promise<T>): Promise<T
 export async function awaitPersisted<T>(
   plan: WritePlan,
   stored: Promise<T>,
-  { phase, what }: { readonly phase: string; readonly what: string },
+  { phase, what, until }: Readonly<{ phase: string; what: string; until: Instant }>,
 ): Promise<T> {
   let cause: StorageError | undefined;
   try {
-    const end = await plan.deadline.race(stored, phase);
+    const end = await plan.deadline.race(stored, phase, until);
     if (end !== "deadline") return end;
   } catch (error) {
     if (!(error instanceof StorageError)) throw error;

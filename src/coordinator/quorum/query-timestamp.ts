@@ -3,6 +3,7 @@ import { querySizeOf, sizesOf, writesNeeded } from "../../core/buckets/quorum-si
 import type { TimestampQuery } from "../../core/messages/key-group.ts";
 import type { TimestampQueryResponse } from "../../core/messages/response.ts";
 import { QueryQuorum } from "../../core/quorum/query-quorum.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { RoundModules } from "../engine/engine.ts";
 import type { Phase } from "../engine/phase.ts";
 import { Round } from "../engine/round.ts";
@@ -34,6 +35,7 @@ export async function queryTimestamp(
   plan: WritePlan,
   attempt: QueryingAttempt | undefined,
   { engine }: Pick<RoundModules, "engine">,
+  until?: Instant,
 ): Promise<QueryQuorum> {
   const { key, deadline, identity, preferenceList: replicas } = plan;
   const size = querySizeOf(sizesOf(plan), replicas);
@@ -45,6 +47,7 @@ export async function queryTimestamp(
     first: size.needed,
     quorum: new QueryQuorum(size, earliestAttemptOf(plan)),
     deadline,
+    until,
   });
   if ((await engine.run(round)) === "met") return round.quorum;
   const counts = { acked: round.quorum.acked, needed: size.least };

@@ -6,7 +6,7 @@ import { WriteQuorum } from "../../core/quorum/write-quorum.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { traceFields } from "../../core/trace-context.ts";
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
-import { sleep } from "../../ports/clock.ts";
+import { sleep, type Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
 import { Deadline } from "../engine/deadline.ts";
 import type { RoundModules } from "../engine/engine.ts";
@@ -20,6 +20,8 @@ export interface WriteBackPlan {
   readonly r: number;
   readonly w: number;
   readonly deadline: Deadline;
+  /** When its rounds time out. Default: at the deadline. */
+  readonly until?: Instant | undefined;
 }
 
 type WriteBack = Extract<ReadAction, { kind: "write-back" }>;
@@ -45,7 +47,7 @@ export async function writeBack(
   { record, holders, stale }: WriteBack,
   modules: RoundModules,
 ): Promise<number> {
-  const { key, deadline, preferenceList } = plan;
+  const { key, deadline, preferenceList, until } = plan;
   const { metrics } = modules.telemetry;
   if (modules.buggify("pause-before-write-back")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
   const needed = holdersNeeded(sizesOf(plan));
@@ -60,6 +62,7 @@ export async function writeBack(
     replicas: behind,
     quorum,
     deadline,
+    until,
   });
   const end = await modules.engine.run(round);
   metrics.readRepairs.with(end).add();
@@ -91,7 +94,7 @@ export class BackgroundRepairs {
     }
     this.#running += 1;
     const deadline = new Deadline(clock, this.#timeoutMs, this.#timeoutMs, plan.deadline.span);
-    writeBack({ ...plan, deadline }, action, modules)
+    writeBack({ ...plan, deadline, until: undefined }, action, modules)
       .catch((error: unknown) => {
         // The failure is already counted in metrics, and no client depends on the repair.
         if (!(error instanceof KvError))

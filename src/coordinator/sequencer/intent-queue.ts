@@ -1,3 +1,4 @@
+import { assert } from "../../core/assert.ts";
 import {
   blockersOf,
   isAtTicketLimit,
@@ -51,7 +52,9 @@ export class IntentQueue {
 
   remove(waiter: Waiter): void {
     waiter.barrier?.cancel();
-    this.#waiters.splice(this.#waiters.indexOf(waiter), 1);
+    const at = this.#waiters.indexOf(waiter);
+    assert(at >= 0, "a waiter leaves its queue once");
+    this.#waiters.splice(at, 1);
   }
 
   removeBarriersOf(name: string): void {

@@ -1,3 +1,4 @@
+import { assert } from "../../core/assert.ts";
 import type { SequencerRequest, SequencerResponse } from "../../core/messages/sequencer.ts";
 import {
   attemptOfStep,
@@ -15,6 +16,7 @@ import {
   type KeyText,
 } from "../../core/version/strong/intent.ts";
 import type { RecordKey } from "../../core/record-key.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { Deadline } from "../engine/deadline.ts";
 import { leaveToRecovery, resolveIntent } from "../intents/resolve.ts";
 import type { StepModules } from "../intents/steps.ts";
@@ -39,59 +41,135 @@ const RESOLVE_MS_MAX = 2_000;
 const BARRIER_MS = 200;
 const BARRIERS_MAX = 64;
 
-interface QueueModules extends StepModules {
-  /** Tries the operation once. */
-  readonly run: (request: SequencerRequest, deadline: Deadline) => Promise<SequencerResponse>;
+/** One request, from `enter` to `leave`. */
+interface Visit {
+  readonly request: SequencerRequest;
+  readonly deadline: Deadline;
+  /** `wait` and `refuse`: it may not be tried now. `try-again`: this try is its last. */
+  next: "try" | "try-again" | "wait" | "refuse";
+  triedAt: Instant;
+  /** Set once it has joined its key's queue. */
+  place: Place | undefined;
+}
+
+interface Place {
+  readonly queue: IntentQueue;
+  readonly waiter: Waiter;
+  /** When the wait is over. */
+  readonly until: Instant;
+  /** Its coordinator will forward it again. */
+  isExpectedBack: boolean;
 }
 
 /**
  * Queues the operations that find an intent on their key, at the key's proposer. They wait without holding the
- * proposer's mutex for the key, because the step that releases the intent needs that. `IntentQueue` has their order.
+ * proposer's lock for the key, because the step that releases the intent needs that. `IntentQueue` has their order.
  * A waiter that finds an overdue intent ends the transaction that placed it.
  *
  * The queues affect only order and latency, so they can live in memory. The proposer's `operationsMax` limits their
  * length.
  */
 export class IntentQueues {
-  readonly #modules: QueueModules;
+  readonly #modules: StepModules;
   readonly #queues = new Map<KeyText, IntentQueue>();
   /** By the intent's id and key. */
   readonly #resolving = new Set<string>();
   /** The slowest recent proposal of a step on this node. */
   #slowest = { ms: 0, until: -Infinity };
 
-  constructor(modules: QueueModules) {
+  constructor(modules: StepModules) {
     this.#modules = modules;
   }
 
-  /**
-   * Runs an operation, and queues it if a transaction holds its key. A `lock` that does not wait (`waitsForIntents`)
-   * fails instead.
-   */
-  async serve(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
+  /** Most operations are tried at once, and only then find an intent. A `lock` keeps to the order of the queue. */
+  enter(request: SequencerRequest, deadline: Deadline): Visit {
     const { key, step } = request;
-    if (step?.kind === "lock") {
-      const queue = this.#queueOf(key);
-      // A repeated lock must not queue behind those that wait for its own intent. The id on a primary has a suffix.
-      const isHolder = queue?.state.intents.some(({ id }) => id.startsWith(step.id)) === true;
-      if (!isHolder && waitsForIntents(step)) return this.#wait(request, deadline);
-      if (!isHolder && queue?.isHeldBack(this.#waiterOf(request)) === true)
-        return this.#withHint(request, BUSY);
-    }
-    const response = await this.#modules.run(request, deadline);
-    this.#notePace(response, deadline.begunAt);
-    if (response.kind !== "locked") return this.#served(request, response);
-    if (waitsForIntents(step)) return this.#wait(request, deadline, response);
-    // What was in its way has left in the same proposal.
-    deadline.halve();
-    return this.#served(request, await this.#run(request, deadline));
+    const triedAt = deadline.begunAt;
+    const visit: Visit = { request, deadline, next: "try", triedAt, place: undefined };
+    if (step?.kind !== "lock") return visit;
+    const queue = this.#queueOf(key);
+    // A repeated lock must not queue behind those that wait for its own intent. The id on a primary has a suffix.
+    if (queue?.state.intents.some(({ id }) => id.startsWith(step.id)) === true) return visit;
+    if (waitsForIntents(step)) {
+      // A release by another proposer wakes no one here. It is noticed because waiters time out, their coordinators ask
+      // again, and one that nobody holds back tries at once.
+      const place = this.#enqueue(visit);
+      if (place.queue.isHeldBack(place.waiter)) visit.next = "wait";
+    } else if (queue?.isHeldBack(this.#waiterOf(request)) === true) visit.next = "refuse";
+    return visit;
   }
 
-  async #run(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
-    const begunAt = this.#modules.clock.now();
-    const response = await this.#modules.run(request, deadline);
-    this.#notePace(response, begunAt);
-    return response;
+  /**
+   * Waits until the operation has a chance. A `lock` that does not wait (`waitsForIntents`) is refused instead.
+   *
+   * @returns undefined if it may be tried now. The promise has the response if it may not be tried at all.
+   */
+  awaitTurn(visit: Visit): Promise<SequencerResponse | undefined> | undefined {
+    const { next, place, request } = visit;
+    if (next === "refuse") return Promise.resolve(this.#withHint(request, BUSY));
+    if (next !== "wait") return undefined;
+    assert(place !== undefined, "an operation waits in its key's queue");
+    const { clock } = this.#modules;
+    const { queue, until, waiter } = place;
+    this.#resolveBlockers(request.key, waiter, queue);
+    return new Promise((resolve) => {
+      const end = (isWoken: boolean): void => {
+        timer.cancel();
+        waiter.wake = undefined;
+        // The holder of a ticket comes back to redeem it, and must not find the key taken by readers again.
+        place.isExpectedBack = !isWoken || waiter.claim === "ticket";
+        visit.next = "try";
+        visit.triedAt = clock.now();
+        resolve(isWoken ? undefined : LOCKED);
+      };
+      const timer = clock.after(Math.max(0, until - clock.now()), () => end(false));
+      waiter.wake = () => end(clock.now() < until);
+      // The proposal that blocked it may also have freed the key.
+      queue.wake();
+    });
+  }
+
+  /** @returns the operation's response; undefined if an intent has blocked it, and it is to be tried again */
+  afterTry(visit: Visit, response: SequencerResponse): SequencerResponse | undefined {
+    const { request } = visit;
+    this.#notePace(response, visit.triedAt);
+    const isBlocked = response.kind === "locked";
+    const mustQueue = isBlocked && waitsForIntents(request.step);
+    const place = visit.place ?? (mustQueue ? this.#enqueue(visit) : undefined);
+    if (place !== undefined) {
+      place.queue.state = locksIn(response) ?? place.queue.state;
+      if (!isBlocked) return response;
+      visit.next = "wait";
+    } else {
+      if (!isBlocked || visit.next === "try-again") return this.#served(request, response);
+      // What was in its way has left in the same proposal.
+      visit.next = "try-again";
+      visit.triedAt = this.#modules.clock.now();
+    }
+    return undefined;
+  }
+
+  /** To be called once, however the operation has ended. */
+  leave({ place, request: { key } }: Visit): void {
+    if (place === undefined) return;
+    const { isExpectedBack, queue, waiter } = place;
+    assert(waiter.wake === undefined, "no waiter leaves while it sleeps");
+    if (isExpectedBack && waiter.claim !== "shared") this.#keepPlace(key, waiter, queue);
+    else queue.remove(waiter);
+    this.#advance(key, queue);
+  }
+
+  #enqueue(visit: Visit): Place {
+    const now = this.#modules.clock.now();
+    // A quarter of the time that is left stays well within the half that the sequencer may use.
+    const until = now + Math.min(WAIT_MS_MAX, (visit.deadline.endsAt - now) / 4);
+    const keyText = keyTextOf(visit.request.key);
+    const waiter = this.#waiterOf(visit.request);
+    const queue = this.#queues.get(keyText) ?? new IntentQueue();
+    this.#queues.set(keyText, queue);
+    queue.removeBarriersOf(waiter.name);
+    queue.add(waiter);
+    return (visit.place = { queue, waiter, until, isExpectedBack: false });
   }
 
   #notePace(response: SequencerResponse, begunAt: number): void {
@@ -128,54 +206,6 @@ export class IntentQueues {
     return this.#withHint(request, response.kind === "locked" ? BUSY : response);
   }
 
-  /**
-   * Runs the operation whenever it has a chance, until no intent blocks it or the wait is over.
-   *
-   * @param blocked its `locked` response, if the caller has already run it once
-   */
-  async #wait(
-    request: SequencerRequest,
-    deadline: Deadline,
-    blocked?: SequencerResponse,
-  ): Promise<SequencerResponse> {
-    const { clock } = this.#modules;
-    // `endsAt` is the request's full deadline. The proposer uses only half of that time, so that the coordinator can
-    // still try another replica. Waiting for at most a quarter stays well within that half.
-    const until = clock.now() + Math.min(WAIT_MS_MAX, (deadline.endsAt - clock.now()) / 4);
-    const { key } = request;
-    const waiter = this.#waiterOf(request);
-    const queue = this.#queues.get(keyTextOf(key)) ?? new IntentQueue();
-    this.#queues.set(keyTextOf(key), queue);
-    queue.removeBarriersOf(waiter.name);
-    queue.add(waiter);
-    let isExpectedBack = false;
-    try {
-      // A release by another proposer wakes no one here. It is noticed because waiters time out, their coordinators ask
-      // again, and one that nobody holds back tries at once.
-      let response =
-        blocked ?? (queue.isHeldBack(waiter) ? LOCKED : await this.#run(request, deadline));
-      for (;;) {
-        queue.state = locksIn(response) ?? queue.state;
-        if (response.kind !== "locked") return response;
-        this.#resolveBlockers(key, waiter, queue);
-        const sleeping = this.#sleep(waiter, until);
-        // The proposal that blocked it may also have freed the key.
-        queue.wake();
-        const isWoken = (await sleeping) && clock.now() < until;
-        // The holder of a ticket comes back to redeem it, and must not find the key taken by readers again.
-        isExpectedBack = !isWoken || waiter.claim === "ticket";
-        if (!isWoken) return LOCKED;
-        // Allow this try half of the time until `endsAt`, as for a new request.
-        deadline.halve();
-        response = await this.#run(request, deadline);
-      }
-    } finally {
-      if (isExpectedBack && waiter.claim !== "shared") this.#keepPlace(key, waiter, queue);
-      else queue.remove(waiter);
-      this.#advance(key, queue);
-    }
-  }
-
   #waiterOf(request: SequencerRequest): Waiter {
     const lock = request.step?.kind === "lock" ? request.step : undefined;
     return {
@@ -200,20 +230,6 @@ export class IntentQueues {
   #advance(key: RecordKey, queue: IntentQueue): void {
     if (queue.isEmpty) this.#queues.delete(keyTextOf(key));
     else queue.wake();
-  }
-
-  /** @returns whether it was woken in time */
-  #sleep(waiter: Waiter, until: number): Promise<boolean> {
-    const { clock } = this.#modules;
-    return new Promise((resolve) => {
-      const end = (isWoken: boolean): void => {
-        timer.cancel();
-        waiter.wake = undefined;
-        resolve(isWoken);
-      };
-      const timer = clock.after(Math.max(0, until - clock.now()), () => end(false));
-      waiter.wake = () => end(true);
-    });
   }
 
   /** Ends the transactions in the waiter's way that are overdue, or that it may wound. */
@@ -248,7 +264,7 @@ export class IntentQueues {
 }
 
 /** Says that the operation still has to wait, without naming an intent. */
-const LOCKED: SequencerResponse = { kind: "locked" };
+export const LOCKED: SequencerResponse = { kind: "locked" };
 const BUSY: SequencerResponse = { kind: "step", result: { isApplied: false } };
 
 function nameOf({ step, identity }: SequencerRequest): string {

@@ -10,8 +10,8 @@ const HOLD_MS_MAX = 2_000;
 
 interface LockTimeouts {
   /**
-   * Halfway through the write's remaining time (`Deadline.halve`). If that is 500 ms away, the waiter gives up once any
-   * one holder has had the lock for 500 ms, so that the coordinator still has time to try another replica.
+   * Halfway through the write's remaining time. If that is 500 ms away, the waiter gives up once any one holder has
+   * had the lock for 500 ms, so that the coordinator still has time to try another replica.
    */
   readonly halfAt: Instant;
   /** The end of the full timeout. The wait ends then, even if the queue advances. */
@@ -21,6 +21,8 @@ interface LockTimeouts {
 interface Lock {
   /** When the current holder acquired the lock. */
   begunAt: Instant;
+  /** How often it has been released. */
+  releases: number;
   /** In order of arrival; undefined until there is a waiter. */
   waiting: Set<() => void> | undefined;
 }
@@ -43,9 +45,9 @@ export class KeyLocks {
   take(id: string, timeouts: LockTimeouts): (() => void) | Promise<(() => void) | undefined> {
     const lock = this.#locks.get(id);
     if (lock !== undefined) return this.#wait(id, lock, timeouts);
-    const first = { begunAt: this.#clock.now(), waiting: undefined };
+    const first = { begunAt: this.#clock.now(), releases: 0, waiting: undefined };
     this.#locks.set(id, first);
-    return () => this.#release(id, first);
+    return () => this.#release(id, first, 0);
   }
 
   #wait(
@@ -63,7 +65,8 @@ export class KeyLocks {
       };
       const acquire = (): void => {
         lock.begunAt = this.#clock.now();
-        leave(() => this.#release(id, lock));
+        const { releases } = lock;
+        leave(() => this.#release(id, lock, releases));
       };
       const checkTimeout = (): void => {
         const leftMs = Math.min(until, lock.begunAt + holdMsMax) - this.#clock.now();
@@ -75,8 +78,10 @@ export class KeyLocks {
     });
   }
 
-  #release(id: string, lock: Lock): void {
-    assert(this.#locks.get(id) === lock, "only a held lock is released");
+  #release(id: string, lock: Lock, releasesBefore: number): void {
+    // A second release would let two writes of the key run at once.
+    assert(lock.releases === releasesBefore, "only a held lock is released");
+    lock.releases += 1;
     const next = lock.waiting?.values().next().value;
     if (next === undefined) this.#locks.delete(id);
     else next();

@@ -2,6 +2,7 @@ import { acceptorsNeeded } from "../../core/buckets/quorum-sizes.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { RegisterQuorum } from "../../core/quorum/register-quorum.ts";
 import type { RecordKey } from "../../core/record-key.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { Deadline } from "../engine/deadline.ts";
 import { Round } from "../engine/round.ts";
 import { readPhase, type Found } from "../quorum/read-phases.ts";
@@ -13,6 +14,8 @@ export interface RegisterPlan {
   /** Replicas that must agree, at least a majority. */
   readonly w: number;
   readonly deadline: Deadline;
+  /** When the round times out. Default: at the deadline. */
+  readonly until?: Instant;
 }
 
 /**
@@ -24,9 +27,9 @@ export function registerRound(
   smallOnly?: boolean,
   earlier?: RegisterQuorum,
 ): Round<RecordKey, Found, RegisterQuorum> {
-  const { key, deadline, preferenceList: replicas } = plan;
+  const { key, deadline, preferenceList: replicas, until } = plan;
   const first = acceptorsNeeded(plan);
   const quorum = new RegisterQuorum({ replicas, needed: first }, earlier);
   const phase = readPhase(smallOnly);
-  return new Round({ phase, item: key, sharedKey: key, replicas, first, quorum, deadline });
+  return new Round({ phase, item: key, sharedKey: key, replicas, first, quorum, deadline, until });
 }

@@ -84,7 +84,7 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     mode: "strong",
     seeds: 100,
     checkers: ["expiry"],
-    file: "src/coordinator/sequencer/strong/next-version",
+    file: "src/coordinator/sequencer/sequencer-plan",
     find: 'return "inferred"',
     replace: 'return "requested"',
     also: [

@@ -5,6 +5,7 @@ import { KvError } from "../../../core/errors.ts";
 import { NO_TIMESTAMP, TIMESTAMPS_PER_MS, type HlcTimestamp } from "../../../core/hlc.ts";
 import type { QueryQuorum } from "../../../core/quorum/query-quorum.ts";
 import type { SiblingsRecord } from "../../../core/version/siblings/siblings-record.ts";
+import type { Instant } from "../../../ports/clock.ts";
 import { notSequenced, type SequencerPlan } from "../sequencer-plan.ts";
 import type { WriteModules } from "../../quorum/assign-timestamp.ts";
 import { read as quorumRead } from "../../quorum/quorum-read.ts";
@@ -87,7 +88,7 @@ export function contextAbove(watermark: HlcTimestamp, context: CausalContext): C
  * @throws KvError `write-unavailable`, or `write-unknown` for a retry
  */
 export async function settle(
-  plan: SequencerPlan,
+  plan: SequencerPlan & { readonly until: Instant },
   watermark: HlcTimestamp,
   modules: WriteModules,
 ): Promise<CausalContext> {
@@ -118,7 +119,7 @@ export async function settle(
  * @returns the context of the record that was found
  */
 async function readAndRepair(
-  plan: SequencerPlan,
+  plan: SequencerPlan & { readonly until: Instant },
   failure: string,
   modules: WriteModules,
 ): Promise<CausalContext> {

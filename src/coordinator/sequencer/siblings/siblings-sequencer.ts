@@ -19,8 +19,9 @@ import {
   successor,
 } from "../../../core/version/siblings/successor.ts";
 import { BUGGIFY_PAUSE_MS } from "../../../ports/buggify.ts";
-import { sleep } from "../../../ports/clock.ts";
-import { notSequenced, type SequencerPlan } from "../sequencer-plan.ts";
+import { sleep, type Instant } from "../../../ports/clock.ts";
+import type { HeldLock } from "../lock-key.ts";
+import { checkStart, notSequenced, type SequencerPlan } from "../sequencer-plan.ts";
 import type { Forwarded } from "../../forwarding/forward.ts";
 import { confirmKnown } from "../../retries/known-write.ts";
 import { raiseBarrier, mayBeRetry } from "../../retries/attempt-barrier.ts";
@@ -92,13 +93,13 @@ export class SiblingsSequencer {
   }
 
   /**
-   * @param unlock releases the key's lock. It is called when the local write has finished, which may be after the
-   * response, because the key's next write must find this version in the local record.
+   * Releases the key's lock when the local write has finished, which may be after the response, because the key's next
+   * write must find this version in the local record.
    */
-  async sequence(plan: SequencerPlan, unlock: () => void): Promise<SequencerResponse> {
+  async sequence(plan: SequencerPlan, { startBy, unlock }: HeldLock): Promise<SequencerResponse> {
     let localWrite: Promise<ReplicaResponse<"applied">> | undefined;
     try {
-      const { version, acked, context, isReplay } = await this.#write(plan, (response) => {
+      const { version, acked, context, isReplay } = await this.#write(plan, startBy, (response) => {
         localWrite = response;
       });
       const effects = isReplay && { isReplay };
@@ -126,10 +127,12 @@ export class SiblingsSequencer {
    * 5. Replicate it to W replicas.
    * 6. If the write may have other attempts, mark its version, so that superseding it discards their versions too.
    *
+   * @param startBy limits all that precedes the confirmation in step 3, or step 5
    * @param watchLocalWrite is given the local replica's response as a promise, once the record is sent to it
    */
   async #write(
     plan: SequencerPlan,
+    startBy: Instant,
     watchLocalWrite: (response: Promise<ReplicaResponse<"applied">>) => void,
   ): Promise<Forwarded> {
     const modules = this.#modules;
@@ -137,7 +140,7 @@ export class SiblingsSequencer {
     // The queried replicas note this attempt, so that the write's other attempts learn of it. It is undefined if
     // retries have no guarantee, as with R + W ≤ N.
     const attempt = announcedAttempt(plan, modules.timestamps.reading(), modules);
-    let query = await queryTimestamp(plan, attempt, modules);
+    let query = await queryTimestamp(plan, attempt, modules, startBy);
     // A blind write has no causal context and supersedes all that the query found, if the bucket allows that.
     const isBlind = plan.context === undefined && blindWrites === "overwrite";
     let context = plan.context ?? (isBlind ? query.seen : NOTHING_SEEN);
@@ -147,16 +150,14 @@ export class SiblingsSequencer {
       query.witnesses.length === 0 &&
       this.#settled.needsSettling(plan, contextAbove(stable, context), query);
     if (isUnsettled) {
-      context = await settle(plan, stable, modules);
+      context = await settle({ ...plan, until: startBy }, stable, modules);
       // A blind write now has the context of the repair's read. That may include B, which a client wrote after another
       // attempt of this write was acknowledged. So look the write id up again, rather than supersede B.
-      if (isBlind) query = await queryTimestamp(plan, attempt, modules);
+      if (isBlind) query = await queryTimestamp(plan, attempt, modules, startBy);
     }
     const { witnesses } = query;
     if (witnesses.length > 0) {
-      // A sequencer starts with half of the timeout, so that the coordinator can try another replica.
-      // `restoreFullTimeout` gives it the rest once it confirms or replicates a version.
-      plan.deadline.restoreFullTimeout();
+      checkStart(plan, startBy);
       const { record, ...known } = await confirmKnown(plan, { witnesses, attempt }, modules);
       const { timestamp } = known.version;
       // A blind write was free to supersede every version before its own.
@@ -165,15 +166,15 @@ export class SiblingsSequencer {
     }
     checkConnected(plan, modules);
     if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
-    if (!this.#trustsActor()) await this.#renewActor(plan);
+    if (!this.#trustsActor()) await this.#renewActor(plan, startBy);
     const { writeId } = plan.identity;
-    const assigned = await assignTimestamp(plan, modules.timestamps);
+    const assigned = await assignTimestamp(plan, modules.timestamps, startBy);
     // `successor` permanently drops the siblings that have expired by `clock`. So take it now, when `assignTimestamp`
     // has just checked for skew: the clock may jump while the record is read.
     const clock = modules.timestamps.reading();
     // Take the watermark before reading the record. One taken later could cover a version that arrived after the read.
     const pruneUpTo = prunableUpTo(plan.limits, modules.pruningWatermark());
-    const before = await readLocalRecord(plan, modules);
+    const before = await readLocalRecord(plan, startBy, modules);
     // A delete adds no sibling. The limit ignores those that may have expired by any correct clock (`latest`).
     if (plan.content !== undefined) {
       checkSiblings(before, { context, siblingsMax, writeId, clock: assigned.latest });
@@ -191,7 +192,7 @@ export class SiblingsSequencer {
     const record = successor(plan.key, before, write);
     this.#checkSpace(plan, { before, record, clock });
     const replicated = { record, timestamp, purpose: "client", watchLocalWrite } as const;
-    plan.deadline.restoreFullTimeout();
+    checkStart(plan, startBy);
     const acked = await replicate(plan, replicated, modules);
     this.#settled.noteStored(plan, { before, record, wasRepaired: isUnsettled });
     // Step 6. `hasRival`: another attempt has queried a replica, and may still be running.
@@ -230,8 +231,8 @@ export class SiblingsSequencer {
     return this.#trust.isTrusted;
   }
 
-  #renewActor(plan: SequencerPlan): Promise<void> {
-    const wait = { phase: "renewal", what: "its new actor id" };
+  #renewActor(plan: SequencerPlan, until: Instant): Promise<void> {
+    const wait = { phase: "renewal", what: "its new actor id", until };
     return awaitPersisted(plan, this.#trust.ensureTrusted(), wait);
   }
 
@@ -267,15 +268,16 @@ function contextAfterRetry(
 /** Reads the local record of the key. If that fails, this node cannot sequence the write. */
 async function readLocalRecord(
   plan: SequencerPlan,
+  until: Instant,
   { replicas }: WriteModules,
 ): Promise<SiblingsRecord | undefined> {
   const { deadline, key } = plan;
   // A cache hit responds synchronously, and then needs no race against the deadline.
   let cached: ReplicaResponse<ReadResponse> | undefined;
   const read = new Promise<ReplicaResponse<ReadResponse>>((resolve) => {
-    replicas.of(replicas.self).read(key, deadline.at, (response) => resolve((cached = response)));
+    replicas.of(replicas.self).read(key, until, (response) => resolve((cached = response)));
   });
-  const response = cached ?? (await deadline.race(read, "own record"));
+  const response = cached ?? (await deadline.race(read, "own record", until));
   if (response === "deadline") throw notSequenced(plan, reasonText("deadline"));
   if (response.kind !== "ok") throw notSequenced(plan, reasonText(response.reason));
   const { record } = response.value;

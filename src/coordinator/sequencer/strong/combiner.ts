@@ -3,6 +3,8 @@ import { TurnoverMap } from "../../../core/limits/turnover-map.ts";
 import type { SequencerResponse } from "../../../core/messages/sequencer.ts";
 import { reserveWriteOf } from "../../../core/usage/reserve-writes.ts";
 import { RECENT_MAX } from "../../../core/version/recent-writes.ts";
+import type { Instant } from "../../../ports/clock.ts";
+import { KEY_BUSY, type HeldLock } from "../lock-key.ts";
 import { notSequenced, type SequencerPlan } from "../sequencer-plan.ts";
 import { IncrementBatch, type IncrementPlan } from "./increment-batch.ts";
 import type { BatchModules, OperationBatch } from "./operation-batch.ts";
@@ -32,14 +34,18 @@ const DEADLINE_SPREAD_MAX = 0.25;
 
 interface CombinerModules extends BatchModules {
   readonly proposer: Pick<Proposer, "propose">;
-  /** Acquires the key's lock in time for this plan, or rejects with a KvError. */
-  readonly lock: (plan: SequencerPlan) => (() => void) | Promise<() => void>;
 }
+
+/**
+ * - `regroup`: the group's leader did not get the lock, and this member may have more time left.
+ * - `retry-alone`: a read has failed, perhaps only because a nearly full disk refused the writes in its group.
+ */
+type Outcome = SequencerResponse | "regroup" | "retry-alone";
 
 /** An operation in a group, and how its promise is settled. */
 interface Member {
   readonly plan: SequencerPlan;
-  readonly resolve: (response: SequencerResponse) => void;
+  readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -49,6 +55,7 @@ interface Group {
   members: Member[];
   /** How many of them may add a write id. */
   writes: number;
+  isClosed: boolean;
 }
 
 /**
@@ -60,11 +67,6 @@ interface Group {
  * for a group to fill. A joiner never times out by itself, or it could report "not applied" and still be proposed.
  *
  * A plan describes one operation: a write, a read, or a repair (propose the current value again to all replicas).
- *
- * Deadlines: a wait for the lock, or a proposal before its accept phase, gives up after half of the remaining time, so
- * that the coordinator can still try another replica. With 2 s left, `halve` makes a deadline pass in 1 s and
- * `restoreFullTimeout` undoes that; `endsAt` never moves. A plan arrives halved. A joiner is extended, because its
- * leader's deadline limits the wait. It is halved again when its own deadline is to limit a wait or a proposal.
  */
 export class Combiner {
   readonly #modules: CombinerModules;
@@ -74,26 +76,30 @@ export class Combiner {
   readonly #openSteps = new TurnoverMap<string, Group>();
   /** Apart from the other steps, because a full disk refuses tickets and staged writes, but must accept releases. */
   readonly #openClaims = new TurnoverMap<string, Group>();
-  /** The groups that have their lock. They stay open until the running code returns, for the rest of a batch. */
-  #ready: { readonly group: Group; readonly unlock: () => void }[] = [];
 
   constructor(modules: CombinerModules) {
     this.#modules = modules;
   }
 
-  /** Runs the operation, alone or in a group. */
-  sequence(plan: SequencerPlan): Promise<SequencerResponse> {
-    return new Promise((resolve, reject) => this.#enter({ plan, resolve, reject }));
+  /** An open group that the operation fits, or else a new one that it leads. The caller must `join` it at once. */
+  groupFor(plan: SequencerPlan, mayCombine: boolean): Group {
+    const open = mayCombine && isCombinable(plan) ? this.#openGroupsFor(plan) : undefined;
+    const found = open?.get(plan.keyId);
+    if (found !== undefined && this.#canJoin(found, plan)) return found;
+    const group = { leader: plan, members: [], writes: 0, isClosed: false };
+    open?.set(plan.keyId, group);
+    return group;
   }
 
-  #enter(member: Member): void {
-    const { plan } = member;
-    const open = isCombinable(plan) ? this.#openGroupsFor(plan) : undefined;
-    const group = open?.get(plan.keyId);
-    if (group === undefined || !this.#canJoin(group, plan)) return this.#lead(member, open);
+  /** Settles after the group's leader has called {@link propose} or {@link disband}. */
+  join(group: Group, plan: SequencerPlan): Promise<Outcome> {
+    assert(!group.isClosed, "no operation joins a proposal that has begun");
     if (isWrite(plan)) group.writes += 1;
-    plan.deadline.restoreFullTimeout();
-    group.members.push(member);
+    return new Promise((resolve, reject) => {
+      // An array that grows from empty reserves 17 elements, and most groups have one member.
+      if (plan === group.leader) group.members = [{ plan, resolve, reject }];
+      else group.members.push({ plan, resolve, reject });
+    });
   }
 
   #canJoin({ leader, members, writes }: Group, plan: SequencerPlan): boolean {
@@ -117,55 +123,33 @@ export class Combiner {
     return spreadMs <= (endsAt - this.#modules.clock.now()) * DEADLINE_SPREAD_MAX;
   }
 
-  /** @param open where others find the group; undefined if the operation runs alone */
-  #lead(member: Member, open?: TurnoverMap<string, Group>): void {
-    const { plan: leader } = member;
-    const writes = isWrite(leader) ? 1 : 0;
-    const group: Group = { leader, members: [member], writes };
-    open?.set(leader.keyId, group);
-    const lock = this.#modules.lock(leader);
-    if (lock instanceof Promise) {
-      void lock.then(
-        (unlock) => this.#propose(group, unlock),
-        (error: unknown) => this.#disband(group, error),
-      );
-    } else if (this.#ready.push({ group, unlock: lock }) === 1)
-      void Promise.resolve().then(() => this.#proposeReady());
-  }
-
-  #proposeReady(): void {
-    const ready = this.#ready;
-    this.#ready = [];
-    for (const { group, unlock } of ready) void this.#propose(group, unlock);
-  }
-
-  /** The leader did not get the lock. The others may have more time left than it had. */
-  #disband(group: Group, error: unknown): void {
+  /** For a leader that did not get the lock. */
+  disband(group: Group): void {
     this.#close(group);
-    const [leader, ...joined] = group.members;
-    for (const member of joined) {
-      member.plan.deadline.halve();
-      this.#enter(member);
-    }
-    leader?.reject(error);
+    for (const { plan, resolve } of group.members) if (plan !== group.leader) resolve("regroup");
   }
 
-  /** Never rejects: a bug fails the group's members. */
-  async #propose(group: Group, unlock: () => void): Promise<void> {
-    this.#close(group);
-    const plans = group.members.map(({ plan }) => plan);
-    // The proposal runs on the latest deadline, so that one client's short timeout does not fail the others. A joiner's
-    // was extended, so it must be halved again.
-    const plan = plans.reduce((a, b) => (b.deadline.endsAt > a.deadline.endsAt ? b : a));
-    if (plan !== group.leader) plan.deadline.halve();
+  /** Proposes the group, and releases the lock. Never rejects: a bug fails the group's members. */
+  async propose(group: Group, lock: HeldLock): Promise<void> {
     try {
       let responses: readonly SequencerResponse[];
       try {
-        responses = await this.#modules.proposer.propose(plan, this.#batchOf(plans));
+        this.#close(group);
+        const { leader, members, writes } = group;
+        assert(
+          writes <= COMBINED_WRITES_MAX || isIncrement(leader),
+          "a register can list a proposal's write ids",
+        );
+        const plans = members.map(({ plan }) => plan);
+        // The proposal runs on the latest deadline, so that one client's short timeout does not fail the others.
+        const plan = plans.reduce((a, b) => (b.deadline.endsAt > a.deadline.endsAt ? b : a));
+        const { clock, proposer } = this.#modules;
+        const startBy = plan === leader ? lock.startBy : plan.deadline.halfway(clock.now());
+        responses = await proposer.propose(plan, this.#batchOf(plans), startBy);
       } finally {
-        unlock();
+        lock.unlock();
       }
-      this.#respond(group, responses);
+      this.#respond(group, responses, lock.startBy);
     } catch (error) {
       for (const member of group.members) member.reject(error);
     }
@@ -175,6 +159,10 @@ export class Combiner {
     const modules = this.#modules;
     if (plans[0]?.step !== undefined) return new StepBatch(plans, modules);
     const areIncrements = plans.every(isIncrement);
+    assert(
+      areIncrements || !plans.some(isIncrement),
+      "increments share a proposal only with each other",
+    );
     if (plans.length > 1) {
       const { combinedOperations } = modules.telemetry.metrics;
       for (const { action } of plans)
@@ -183,18 +171,19 @@ export class Combiner {
     return areIncrements ? new IncrementBatch(plans, modules) : new WriteBatch(plans, modules);
   }
 
-  /**
-   * A failed read is retried alone. It may have failed only because of the writes in its group, which a nearly full
-   * disk refuses.
-   */
-  #respond({ members, writes }: Group, responses: readonly SequencerResponse[]): void {
-    members.forEach((member, at) => {
-      const { action, deadline, step } = member.plan;
-      const response = responseAt(responses, at);
+  /** @param startBy the leader's. After that, its coordinator had better try another replica. */
+  #respond(
+    { leader, members, writes }: Group,
+    responses: readonly SequencerResponse[],
+    startBy: Instant,
+  ): void {
+    members.forEach(({ plan, resolve }, at) => {
+      const { action, deadline, step } = plan;
+      const response = responses[at];
+      assert(response !== undefined, "every member of a batch has a response");
       const isFailedRead = response.kind === "failed" && action === "read" && step === undefined;
-      if (!isFailedRead || writes === 0 || deadline.passed) return member.resolve(response);
-      deadline.halve();
-      this.#lead(member);
+      const until = plan === leader ? startBy : deadline.endsAt;
+      resolve(isFailedRead && writes > 0 && !deadline.isPast(until) ? "retry-alone" : response);
     });
   }
 
@@ -206,16 +195,14 @@ export class Combiner {
 
   /** Takes no further joiners, and rejects those whose deadline has passed. */
   #close(group: Group): void {
+    assert(!group.isClosed, "a group is proposed or disbanded once");
+    group.isClosed = true;
     const open = this.#openGroupsFor(group.leader);
     if (open.get(group.leader.keyId) === group) open.delete(group.leader.keyId);
     if (group.members.length === 1) return;
-    const now = this.#modules.clock.now();
     group.members = group.members.filter(({ plan, resolve }) => {
-      // `passed` may wait for a timer that is late, so the clock is checked too.
-      if (plan === group.leader || (!plan.deadline.passed && now < plan.deadline.endsAt))
-        return true;
-      const error = notSequenced(plan, "is still busy with earlier writes of the key");
-      resolve({ kind: "failed", error });
+      if (plan === group.leader || !plan.deadline.isPast(plan.deadline.endsAt)) return true;
+      resolve({ kind: "failed", error: notSequenced(plan, KEY_BUSY) });
       return false;
     });
   }
@@ -240,10 +227,4 @@ function isWrite({ action, step }: SequencerPlan): boolean {
 
 function isIncrement(plan: SequencerPlan): plan is IncrementPlan {
   return plan.update?.kind === "increment" && plan.action === "write" && plan.step === undefined;
-}
-
-function responseAt(responses: readonly SequencerResponse[], at: number): SequencerResponse {
-  const response = responses[at];
-  assert(response !== undefined, "every member of a batch has a response");
-  return response;
 }

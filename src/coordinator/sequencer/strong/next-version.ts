@@ -1,14 +1,7 @@
 import { KvError } from "../../../core/errors.ts";
-import { isConditional, type Condition } from "../../../core/version/strong/condition.ts";
-import { isLabelled } from "../../../core/version/strong/lease-label.ts";
-import {
-  kindOfLease,
-  renewsLease,
-  touchKeepsLease,
-  type LeaseKind,
-} from "../../../core/version/strong/lease.ts";
+import { kindOfLease, renewsLease, touchKeepsLease } from "../../../core/version/strong/lease.ts";
 import type { WriteEffects } from "../../../core/version/update.ts";
-import type { Content, Version } from "../../../core/version/version.ts";
+import type { Version } from "../../../core/version/version.ts";
 import { ttlStartMsOf, type AssignedTimestamp } from "../../quorum/assign-timestamp.ts";
 import type { ForwardPlan } from "../../forwarding/forward-plan.ts";
 import type { WritePlan } from "../../quorum/replicate.ts";
@@ -17,20 +10,6 @@ import type { WritePlan } from "../../quorum/replicate.ts";
 //
 // `core/version/strong/lease.ts` explains the kinds of lease: `plain` is an ordinary TTL, `requested` is a lock that
 // the client has asked for, and `inferred` may be a lock.
-
-/**
- * The kind of lease that a write gets if it has a TTL. Only a conditional write can take a lock. The client says that
- * it does with the condition's `lease` flag, or with the `; lease=` label that its locks add to the content type. Any
- * other conditional write may be a lock too, so its kind is `inferred`.
- */
-export function leaseKindFor(
-  condition: Condition | undefined,
-  content: Content | undefined,
-): LeaseKind {
-  if (!isConditional(condition)) return "plain";
-  if (condition.lease === true || isLabelled(content?.contentType)) return "requested";
-  return "inferred";
-}
 
 /**
  * Completes a write from the key's current value:

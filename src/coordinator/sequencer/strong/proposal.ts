@@ -24,6 +24,7 @@ import {
   type WriteModules,
 } from "../../quorum/assign-timestamp.ts";
 import { writeFailure } from "../../quorum/replicate.ts";
+import { checkStart } from "../sequencer-plan.ts";
 import type { Phase } from "../../engine/phase.ts";
 import { Round } from "../../engine/round.ts";
 import { expiryOf, nextTimestamp, withoutCollectable, type Prepared } from "./prepared.ts";
@@ -132,13 +133,18 @@ export class Proposal {
    * one after collecting promises would risk being preempted.
    */
   #assigned: AssignedTimestamp | undefined;
+  /** The limit of every wait: `startBy` until the batch is first proposed, and from then on the deadline. */
+  #until: Instant;
+  /** The ballot of the last accept request. */
+  #proposedWith = NO_BALLOT;
 
   constructor(
     plan: ForwardPlan,
-    modules: ProposalModules,
-    preemptedBy: Ballot,
     batch: OperationBatch,
+    { preemptedBy, startBy }: { readonly preemptedBy: Ballot; readonly startBy: Instant },
+    modules: ProposalModules,
   ) {
+    this.#until = startBy;
     this.#batch = batch;
     this.#preemptedBy = preemptedBy;
     this.#plan = plan;
@@ -154,7 +160,7 @@ export class Proposal {
    */
   async prepare(last: LastProposal | undefined): Promise<Prepared | "preempted"> {
     const { clock, engine, timestamps } = this.#modules;
-    const assigning = assignTimestamp(this.#plan, timestamps);
+    const assigning = assignTimestamp(this.#plan, timestamps, this.#until);
     const assigned = assigning instanceof Promise ? await assigning : assigning;
     this.#assigned = assigned;
     const ballot = this.#ballotAbove(last?.record.promised ?? NO_BALLOT, assigned.timestamp);
@@ -243,7 +249,7 @@ export class Proposal {
     // Reuse the ballot's timestamp, unless a value is about to expire permanently: the clock may have jumped, and
     // `assignTimestamp` then throws `clock-unsafe`. There is also none to reuse if the prepare phase was skipped.
     const reused = expired === undefined ? this.#assigned : undefined;
-    const assigning = reused ?? assignTimestamp(this.#plan, timestamps);
+    const assigning = reused ?? assignTimestamp(this.#plan, timestamps, this.#until);
     // `latest` is the highest timestamp that a correct clock could show; a new TTL starts no later than that.
     const { timestamp, latest } = assigning instanceof Promise ? await assigning : assigning;
     const applied = this.#batch.apply(found, live, {
@@ -259,9 +265,8 @@ export class Proposal {
     const request = this.#acceptOf(prepared.ballot, { registerValue: next, window, intents });
     if (buggify("pause-before-write")) await sleep(clock, BUGGIFY_PAUSE_MS);
 
-    // Before its first accept, a proposal has only half of the timeout, so that another replica can be tried.
-    // `restoreFullTimeout` gives it the rest.
-    this.#plan.deadline.restoreFullTimeout();
+    checkStart(this.#plan, this.#until);
+    this.#until = this.#plan.deadline.endsAt;
     const round = this.#roundOf(request);
     if ((await engine.run(round)) !== "met") return this.#lose(round);
     const { record } = request;
@@ -286,6 +291,8 @@ export class Proposal {
     ballot: Ballot,
     { registerValue, window, intents }: Pick<Prepared, "registerValue" | "intents" | "window">,
   ): AcceptVote {
+    assert(ballot !== this.#proposedWith, "at most one value is proposed with a ballot");
+    this.#proposedWith = ballot;
     const { key } = this.#plan;
     const promised = ballotAfter(ballot);
     const record = encodeStrong(key, {
@@ -347,6 +354,7 @@ export class Proposal {
       replicas,
       quorum,
       deadline,
+      until: this.#until,
     });
   }
 

@@ -3,7 +3,7 @@ import { KvError } from "../../../core/errors.ts";
 import type { SequencerResponse } from "../../../core/messages/sequencer.ts";
 import { NO_BALLOT } from "../../../core/version/strong/ballot.ts";
 import { digestOf } from "../../../core/version/record.ts";
-import { sleep } from "../../../ports/clock.ts";
+import { sleep, type Instant } from "../../../ports/clock.ts";
 import type { Rng } from "../../../ports/rng.ts";
 import type { SequencerPlan } from "../sequencer-plan.ts";
 import type { ForwardPlan } from "../../forwarding/forward-plan.ts";
@@ -45,12 +45,17 @@ export class Proposer {
   }
 
   /**
-   * Runs a batch of operations on one key. The caller must hold this node's mutex for the key.
+   * Runs a batch of operations on one key. The caller must hold this node's lock for the key.
    *
    * @param plan the key, replicas and deadline, from the operation whose deadline applies to the batch
+   * @param startBy limits all that precedes the batch's first accept phase
    * @returns a response for each operation. It rejects only because of a bug.
    */
-  async propose(plan: ProposerPlan, batch: OperationBatch): Promise<readonly SequencerResponse[]> {
+  async propose(
+    plan: ProposerPlan,
+    batch: OperationBatch,
+    startBy: Instant,
+  ): Promise<readonly SequencerResponse[]> {
     const modules = this.#modules;
     const { responsesIfPrepared } = batch;
     try {
@@ -58,14 +63,15 @@ export class Proposer {
       // This node's last decided proposal for the key. Taking it removes it from the cache, because its pre-promised
       // ballot must never be sent with two different values.
       const last = this.#prePromised.take(plan);
-      const proposal = new Proposal(plan, modules, last?.preemptedBy ?? NO_BALLOT, batch);
+      const preemptedBy = last?.preemptedBy ?? NO_BALLOT;
+      const proposal = new Proposal(plan, batch, { preemptedBy, startBy }, modules);
       // A majority accepted that proposal, but one replica may have rejected it for a higher ballot (`preemptedBy`).
       // It would reject the pre-promised one too, so then start with a prepare phase above the higher ballot.
       const cached = last?.preemptedBy === NO_BALLOT ? this.#preparedOf(last, batch) : undefined;
       if (last !== undefined && cached !== undefined) {
         const needsNoProposal =
           responsesIfPrepared !== undefined ||
-          (proposal.changesNothing(cached) && (await this.#isStillDecided(plan, last)));
+          (proposal.changesNothing(cached) && (await this.#isStillDecided(plan, last, startBy)));
         if (needsNoProposal) {
           // The ballot stays unused, and can serve the next batch.
           this.#prePromised.putBack(plan, last);
@@ -105,8 +111,9 @@ export class Proposer {
    * last one and has promised nothing since. The digest consists of the accepted and the promised ballot, so a new
    * promise changes it.
    */
-  async #isStillDecided(plan: ProposerPlan, last: PrePromised): Promise<boolean> {
-    const round = registerRound(plan);
+  async #isStillDecided(plan: ProposerPlan, last: PrePromised, until: Instant): Promise<boolean> {
+    const { key, preferenceList, extra, w, deadline } = plan;
+    const round = registerRound({ key, preferenceList, extra, w, deadline, until });
     const end = await this.#modules.engine.run(round);
     return end === "met" && digestOf(round.quorum.decided.record) === last.record.digest;
   }

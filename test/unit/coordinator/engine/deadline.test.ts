@@ -32,16 +32,12 @@ describe("Deadline.race", () => {
   });
 });
 
-test("halve() makes a deadline expire in half the time, and extend() restores the full time", async () => {
+test("a wait with a limit of its own ends then, and leaves the operation no further time", async () => {
   const time = new VirtualTime({ drain });
-  const passedAt: number[] = [];
-  for (const isExtended of [false, true]) {
-    const deadline = new Deadline(time.clock(), 10);
-    deadline.halve();
-    deadline.subscribe(() => passedAt.push(time.now()));
-    if (isExtended) deadline.restoreFullTimeout();
-    expect(deadline.at).toBe(isExtended ? 10 : 5);
-  }
-  await time.advance(20);
-  expect(passedAt).toEqual([5, 10]);
+  const deadline = new Deadline(time.clock(), 10);
+  await time.advance(2);
+  const never = deadline.race(new Promise<string>(() => {}), "never", deadline.halfway(time.now()));
+  expect(await time.settled(never)).toBe("deadline");
+  expect(time.now()).toBe(6);
+  expect(await deadline.race(Promise.resolve("at once"), "next")).toBe("deadline");
 });

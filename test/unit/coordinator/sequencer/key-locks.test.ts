@@ -73,3 +73,12 @@ test("a waiter for a key lock uses its full timeout as long as the queue makes p
     "timed out",
   ]);
 });
+
+test("a second release of a key lock fails, rather than take the lock from its next holder", async () => {
+  const { locks } = open();
+  const release = await locks.take(KEY, LONG_WAIT);
+  const next = locks.take(KEY, LONG_WAIT);
+  release?.();
+  expect(await next).toBeDefined();
+  expect(release).toThrow("only a held lock is released");
+});

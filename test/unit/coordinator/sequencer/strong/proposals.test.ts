@@ -233,7 +233,6 @@ class ProposerFixture implements Replicas {
     const content = { value: utf8(id), contentType: undefined, contentEncoding: undefined };
     const identity = writeIdentity({ writeId: parseWriteId(id), content, ttlSeconds: undefined });
     const deadline = new Deadline(this.#clock, TIMEOUT_MS);
-    deadline.halve();
     const { configVersion } = this;
     const plan: ForwardPlan & { configVersion: number; keyId: string } = {
       configVersion,
@@ -255,7 +254,9 @@ class ProposerFixture implements Replicas {
       condition,
     };
     const batch = new WriteBatch([plan], this.#modules);
-    const [response] = await this.time.settled(this.#proposer.propose(plan, batch));
+    const [response] = await this.time.settled(
+      this.#proposer.propose(plan, batch, deadline.halfway(deadline.begunAt)),
+    );
     if (response === undefined) throw new Error("the write has no response");
     if (response.kind === "failed") throw response.error;
     return response;
