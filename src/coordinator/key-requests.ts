@@ -70,7 +70,7 @@ export function writeWithinBudgets(
     { op: labelOfWrite(content, update), access: "write", request, attempt, timeoutMs, route },
     ({ mode, keys: [{ target }], quorum: w }, deadline) => {
       measureWrite(attempt, content, modules.telemetry.metrics);
-      return PROTOCOLS[mode].write({ request, content, target, w, deadline }, modules);
+      return PROTOCOLS[mode].write({ request, target, w, deadline }, modules);
     },
   );
 }

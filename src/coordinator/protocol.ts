@@ -2,8 +2,7 @@ import type { ContextTokens } from "../core/causal/context-tokens.ts";
 import type { WriteId } from "../core/ids.ts";
 import type { SessionTokens } from "../core/session/session-tokens.ts";
 import type { KvRecord } from "../core/version/record.ts";
-import type { Content } from "../core/version/version.ts";
-import { writeIdentity } from "../core/version/write-identity.ts";
+import { clientWriteOf, type ClientWrite } from "../core/version/client-write.ts";
 import type { ReadRequest, ReadResult, WriteRequest, WriteResult } from "../ports/operations.ts";
 import type { AdmittedTarget } from "./admission/operation.ts";
 import type { Deadline } from "./engine/deadline.ts";
@@ -12,7 +11,6 @@ import type { RestoreModules } from "./lww/restore-write.ts";
 import type { WriteModules } from "./quorum/assign-timestamp.ts";
 import type { ReadModules } from "./quorum/quorum-read.ts";
 import type { WriteBackPlan } from "./quorum/read-repair.ts";
-import { limitsOf } from "../core/mirror/mirror.ts";
 import type { StepModules } from "./intents/steps.ts";
 
 /**
@@ -47,9 +45,7 @@ export interface ReadOperation {
 }
 
 export interface WriteOperation {
-  readonly request: Omit<WriteRequest, "content" | "timeoutMs">;
-  /** undefined: a delete, or an update (a touch or an increment, which derives the new value from the stored one). */
-  readonly content: Content | undefined;
+  readonly request: Omit<WriteRequest, "timeoutMs">;
   readonly target: AdmittedTarget;
   readonly w: number;
   readonly deadline: Deadline;
@@ -63,47 +59,42 @@ export interface ProtocolModules extends ReadModules, WriteModules, StepModules,
   readonly tokens: ContextTokens;
 }
 
-const PLAIN = { action: "write", condition: undefined, context: undefined } as const;
-
 /** Fills in a write's defaults and its write id: the first step of `write` in every mode. */
-export function writePlanOf(
-  { request, content, target, w, deadline }: WriteOperation,
+export function writeOf(
+  { request, target }: WriteOperation,
   modules: Pick<ProtocolModules, "clock" | "generateWriteId">,
-  { action, condition, context }: Pick<ForwardPlan, "action" | "condition" | "context"> = PLAIN,
+  { condition, context }: Partial<Pick<ClientWrite, "condition" | "context">> = {},
+): ClientWrite {
+  return clientWriteOf(request.writeId ?? modules.generateWriteId(), request, {
+    durability: request.durability ?? target.properties.durability,
+    context,
+    condition,
+    // A request that does not say when it was sent is being sent right now.
+    sentAfter: request.sentAfter ?? modules.clock.now(),
+    isRetry: request.attempt > 1,
+  });
+}
+
+export function forwardPlanOf(
+  { request, target: { key, preferenceList, extra }, w, deadline }: WriteOperation,
+  write: ClientWrite,
+  { mode, action }: Pick<ForwardPlan, "action" | "mode">,
 ): ForwardPlan {
-  const { ttlSeconds, keepTtl, isPermanent, attempt, update } = request;
-  const { properties, key, preferenceList, extra, replicas } = target;
-  const writeId = request.writeId ?? modules.generateWriteId();
-  // `sentAfter` is a lower bound on when the client sent this attempt; a request without one is being sent right now.
-  // Replicas remember write ids for a limited time, so they need its age to detect a duplicate.
-  const sentAfter = request.sentAfter ?? modules.clock.now();
+  const { arrival, attempt } = request;
+  const usesBucketW = request.w === undefined;
+  const step = undefined;
   return {
     key,
-    content,
-    update,
-    ttlSeconds,
-    keepTtl,
-    expiresBy: request.expiresBy,
-    isPermanent,
-    bucketTtlSeconds: isPermanent === true ? undefined : properties.ttlSeconds,
-    identity: writeIdentity({ writeId, content, ttlSeconds, keepTtl, isPermanent, update }),
+    write,
     attempt,
-    sentAfter,
-    isRetry: attempt > 1,
-    durability: request.durability ?? properties.durability,
     preferenceList,
     extra,
-    r: replicas.r,
     w,
-    usesBucketW: request.w === undefined,
     deadline,
-    limits: limitsOf(target.mirror),
-    mirror: target.mirror,
     action,
-    condition,
-    context,
-    mustNotGrow: request.mustNotGrow,
-    mayReforward: properties.mode === "strong",
-    arrival: request.arrival,
+    step,
+    mode,
+    usesBucketW,
+    arrival,
   };
 }

@@ -7,7 +7,8 @@ import type { Epoch } from "../core/layout/layout.ts";
 import type { Member } from "../core/layout/member.ts";
 import type { KeySelection } from "../core/listing/key-range.ts";
 import type { Condition } from "../core/version/strong/condition.ts";
-import type { Increment, Update, WriteEffects } from "../core/version/update.ts";
+import type { Increment, WriteEffects } from "../core/version/update.ts";
+import type { WriteFields } from "../core/version/client-write.ts";
 import type { KvRecord } from "../core/version/record.ts";
 import type { Content, Version, VersionIdentity } from "../core/version/version.ts";
 import type { Span } from "./tracing.ts";
@@ -52,25 +53,12 @@ export interface ReadRequest extends Traced, KeyAddress {
   readonly session?: string | undefined;
 }
 
-export interface WriteRequest extends Traced, KeyAddress, Queued {
-  /** undefined deletes, unless there is an `update`: a tombstone is written. */
-  readonly content: Content | undefined;
-  /** Strong buckets only, and without `content`. A touch fails with `key-not-found` if the key has no value. */
-  readonly update?: Update | undefined;
+export interface WriteRequest extends Traced, KeyAddress, Queued, Partial<WriteFields> {
+  readonly content: WriteFields["content"];
+  readonly ttlSeconds: WriteFields["ttlSeconds"];
   /** W. Defaults to the bucket's. */
   readonly w: QuorumChoice | undefined;
   readonly durability: Durability | undefined;
-  /**
-   * Seconds until the version expires, rounded to milliseconds. Defaults to the bucket's, except in a touch, where
-   * undefined removes the TTL. Not for deletes.
-   */
-  readonly ttlSeconds: number | undefined;
-  /** Strong buckets only: a put keeps the expiry of the key's value, if there is one, instead of setting a TTL. */
-  readonly keepTtl?: boolean | undefined;
-  /** Only for a put without `ttlSeconds`: the bucket's default TTL does not apply. */
-  readonly isPermanent?: boolean | undefined;
-  /** Only for a put with `ttlSeconds`: the TTL ends by this time, in Unix milliseconds. */
-  readonly expiresBy?: number | undefined;
   /** The idempotency key. Generated unless the client supplies one. */
   readonly writeId: WriteId | undefined;
   /** Siblings buckets only: the causal context token, which lists the versions that the client has read. */
@@ -92,8 +80,6 @@ export interface WriteRequest extends Traced, KeyAddress, Queued {
     | undefined;
   /** Only with a condition: the TTL is an exclusive lease (docs/design/012-leases.md). `wait` implies it. */
   readonly lease?: boolean | undefined;
-  /** Not for `lww` buckets. Set by the quota check: fail with `quota-exceeded` if the key would count for more bytes. */
-  readonly mustNotGrow?: boolean | undefined;
   /** 2 or more: an earlier attempt of this write may have reached a node. */
   readonly attempt: number;
   /** The client had not sent this attempt yet at this instant of the node's clock. undefined: it sends it just now. */

@@ -126,7 +126,7 @@ export class Batch {
         const read = { request: item, target, r: quorum, deadline, smallOnly: true };
         this.results[at] = { kind: "read", result: await protocol.read(read, this.#modules) };
       } else {
-        const write = { request: item, content: item.content, target, w: quorum, deadline };
+        const write = { request: item, target, w: quorum, deadline };
         this.results[at] = { kind: "write", result: await protocol.write(write, this.#modules) };
       }
     } catch (error) {

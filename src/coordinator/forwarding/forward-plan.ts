@@ -1,9 +1,8 @@
 import { USUAL_W, type SequencerRequest } from "../../core/messages/sequencer.ts";
-import type { Mirror } from "../../core/mirror/mirror.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { RequestArrival } from "../../ports/operations.ts";
 import type { Sequencers } from "../../ports/sequencer.ts";
-import type { WritePlan } from "../quorum/replicate.ts";
+import type { RoutedWrite } from "../quorum/write-plan.ts";
 import type { RoundModules } from "../engine/engine.ts";
 
 /**
@@ -20,46 +19,19 @@ export interface ForwardModules extends RoundModules {
   readonly sequencers: Sequencers;
 }
 
-/**
- * Everything that a sequencer needs to run the operation. `action` is `write`, `read` or `repair`. `step` is one
- * operation of a transaction on this key. `mustNotGrow` is set if the bucket is at its quota.
- */
-export interface ForwardPlan
-  extends
-    WritePlan,
-    Pick<SequencerRequest, "action" | "context" | "condition" | "mustNotGrow" | "step"> {
-  /** A second proposer may run it too (`reforward.ts`). */
-  readonly mayReforward?: boolean;
-  readonly arrival?: RequestArrival | undefined;
-  /** Set if the bucket is replicated to or from another cluster. It may then be read-only, or just promoted. */
-  readonly mirror?: Mirror | undefined;
+/** An operation that its coordinator forwards to the key's sequencer. */
+export interface ForwardPlan extends RoutedWrite {
+  readonly action: SequencerRequest["action"];
+  readonly step: SequencerRequest["step"];
+  readonly mode: "siblings" | "strong";
+  /** The client did not set W, so the sequencer takes the bucket's from its own configuration. */
+  readonly usesBucketW: boolean;
+  readonly arrival: RequestArrival | undefined;
 }
 
 export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
-  const { key, identity, content, ttlSeconds, keepTtl, durability } = plan;
-  // `USUAL_W` tells the sequencer to take the bucket's W from its own configuration.
-  const w = plan.usesBucketW === true ? USUAL_W : plan.w;
-  const { action, context, condition, update, sentAfter, isRetry, mustNotGrow, step } = plan;
-  return {
-    action,
-    key,
-    identity,
-    content,
-    ttlSeconds,
-    keepTtl,
-    expiresBy: plan.expiresBy,
-    isPermanent: plan.isPermanent,
-    durability,
-    w,
-    context,
-    condition,
-    update,
-    sentAfter,
-    isRetry,
-    mustNotGrow,
-    step,
-    origin: plan.deadline,
-  };
+  const { action, key, write, step, deadline: origin } = plan;
+  return { action, key, write, w: plan.usesBucketW ? USUAL_W : plan.w, step, origin };
 }
 
 /**

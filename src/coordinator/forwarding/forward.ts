@@ -59,7 +59,7 @@ const FORWARD: Phase<Forward, SequencerResponse> = {
     const modules = forwards[0]?.modules;
     assert(modules !== undefined, "a message has a key");
     const plans = forwards.map(({ plan }) => plan);
-    const isWatched = !isLocal && plans.every(({ mayReforward }) => mayReforward);
+    const isWatched = !isLocal && plans.every(mayReforward);
     const respond = isWatched ? withReforwarding(plans, node, onResponse, modules) : onResponse;
     const requests = forwards.map(({ request }) => request);
     modules.sequencers.of(node).sequenceMany(requests, deadline, respond, span);
@@ -118,7 +118,7 @@ export async function forward(
     begunAt ??= round.requests[0]?.sentAt;
     if (result?.kind === "written") {
       const { timestamp, acked, context, effects } = result;
-      const version = { timestamp, writeId: plan.identity.writeId };
+      const version = { timestamp, writeId: plan.write.identity.writeId };
       return { kind: "written", version, acked, context, effects };
     }
     if (result?.kind === "failed") throw result.error;
@@ -148,12 +148,12 @@ function roundOf(
   replicas: readonly NodeId[],
   sharing: Sharing,
 ): Round<Forward, SequencerResponse, SequencerQuorum> {
-  const { content, deadline, key, step } = item.plan;
+  const { deadline, key, step, write } = item.plan;
   return new Round({
     phase: sharing === "streamed" ? STREAMED_FORWARD : FORWARD,
     item,
     sharedKey: sharing === "alone" ? undefined : key,
-    bytes: (content?.value.length ?? 0) + listedBytesOf(step),
+    bytes: (write.content?.value.length ?? 0) + listedBytesOf(step),
     replicas,
     quorum: new SequencerQuorum(),
     deadline,
@@ -164,16 +164,21 @@ function sharingOf(plan: ForwardPlan): Sharing {
   const { batch, span } = plan.deadline;
   if (mayReturnValue(plan)) return "alone";
   if (batch !== undefined) return "shared";
-  // `mayReforward` marks a `strong` write. A traced one needs its own trace context, and a message has only one.
-  return plan.mayReforward === true && span === undefined ? "streamed" : "alone";
+  // A traced write needs its own trace context, and a message has only one.
+  return plan.mode === "strong" && span === undefined ? "streamed" : "alone";
 }
 
 /**
  * The sequencer may respond to these with the key's value, which can be too large for a shared response: a read, a
  * repair and a conditional increment.
  */
-function mayReturnValue({ action, condition, update }: ForwardPlan): boolean {
+function mayReturnValue({ action, write: { condition, update } }: ForwardPlan): boolean {
   return action !== "write" || (condition !== undefined && update?.kind === "increment");
+}
+
+/** Only a `strong` proposer would recognise the copy of a write that another one may still run. */
+function mayReforward({ mode }: ForwardPlan): boolean {
+  return mode === "strong";
 }
 
 function sendAlone(
@@ -182,14 +187,15 @@ function sendAlone(
   onResponse: OnResponse<SequencerResponse>,
 ): void {
   const sequencer = modules.sequencers.of(node);
-  if (plan.mayReforward !== true || isLocal)
+  if (!mayReforward(plan) || isLocal)
     return sequencer.sequence(request, deadline, onResponse, span);
   const respond = withStreamedReforwarding([plan], node, onResponse, modules);
   sequencer.sequence(request, deadline, (response) => respond(response, 0), span);
 }
 
 export class KeyLockedError extends KvError {
-  constructor({ identity: { writeId } }: ForwardPlan) {
+  constructor({ write }: ForwardPlan) {
+    const { writeId } = write.identity;
     const detail =
       "timed out while transactions held the key, or a backup paused writes; nothing was written; retry";
     super("overloaded", detail, { writeId, retryAfterMs: LOCKED_RETRY_AFTER_MS });

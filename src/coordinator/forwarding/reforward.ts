@@ -143,7 +143,10 @@ class Reforward {
 
   constructor(options: ReforwardOptions, modules: ForwardModules) {
     const { plan } = options;
-    assert(isIdempotent(plan) || plan.sentAfter !== undefined, "a copy can find its original");
+    assert(
+      isIdempotent(plan) || plan.write.sentAfter !== undefined,
+      "a copy can find its original",
+    );
     this.#options = options;
     this.#modules = modules;
   }
@@ -235,7 +238,7 @@ function holdsForBoth(response: Response, plan: ForwardPlan): boolean {
   if (value.kind === "written" || isIdempotent(plan)) return true;
   return (
     value.kind === "unmet" &&
-    rulesOutEarlierAttempt(plan.condition, value.record?.recent ?? EMPTY_BYTES)
+    rulesOutEarlierAttempt(plan.write.condition, value.record?.recent ?? EMPTY_BYTES)
   );
 }
 

@@ -1,11 +1,10 @@
-import { NO_LIMITS } from "../../core/buckets/timestamp-limits.ts";
 import { assert } from "../../core/assert.ts";
 import { bucketNotFound } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import {
   actionOfStep,
-  NO_WRITE_IDENTITY,
+  NO_WRITE,
   type Step,
   type StepResult,
 } from "../../core/messages/transaction-step.ts";
@@ -15,6 +14,7 @@ import {
   partitionOfRecordKey,
   type RecordKey,
 } from "../../core/record-key.ts";
+import type { ClientWrite } from "../../core/version/client-write.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { type LeaseModules, checkLease } from "../admission/config-guard.ts";
@@ -45,30 +45,11 @@ export interface StepScope {
   readonly parent?: Deadline | undefined;
 }
 
-/** The client's write that a `lock` stages, or whose id a `reject` looks up. It is passed to the proposer as it is. */
-export type StepWrite = Pick<
-  ForwardPlan,
-  | "content"
-  | "identity"
-  | "isPermanent"
-  | "isRetry"
-  | "keepTtl"
-  | "mustNotGrow"
-  | "sentAfter"
-  | "ttlSeconds"
-  | "update"
->;
-
-const NO_WRITE: StepWrite = {
-  content: undefined,
-  ttlSeconds: undefined,
-  identity: NO_WRITE_IDENTITY,
-};
-
 interface StepRequest {
   readonly key: RecordKey;
   readonly step: Step;
-  readonly write?: StepWrite | undefined;
+  /** The client's write that a `lock` stages, or whose id a `reject` looks up. */
+  readonly write?: ClientWrite | undefined;
   /** What to send after a wait in the proposer's queue, if not the same step. undefined throws the `KeyLockedError`. */
   readonly afterWait?: () => Step | undefined;
 }
@@ -148,7 +129,7 @@ function mayShareMessage(step: Step): boolean {
 interface StepTry {
   readonly key: RecordKey;
   readonly step: Step;
-  readonly write: StepWrite;
+  readonly write: ClientWrite;
   readonly deadline: Deadline;
 }
 
@@ -171,34 +152,19 @@ function planOf(
     // The bucket was removed, and with it the transaction's locks, so the other steps have nothing left to do.
     return undefined;
   }
-  const { list, extra, r, w } = layout.replicaSet(partitionOfRecordKey(key), bucket);
-  const { content, identity, isRetry, keepTtl, mustNotGrow, sentAfter, ttlSeconds, update } = write;
+  const { list, extra, w } = layout.replicaSet(partitionOfRecordKey(key), bucket);
   return {
     key,
-    step,
-    deadline,
-    content,
-    identity,
-    isRetry,
-    mustNotGrow,
-    sentAfter,
-    ttlSeconds,
-    keepTtl,
-    isPermanent: write.isPermanent,
-    update,
-    action: actionOfStep(step),
+    write,
     attempt: 1,
-    context: undefined,
-    condition: undefined,
-    durability: "sync",
-    // The proposer takes the limits from its own configuration.
-    limits: NO_LIMITS,
     preferenceList: list,
     extra,
-    r,
     w,
-    // `w` is not sent: the proposer takes the bucket's W from its own configuration.
+    deadline,
+    action: actionOfStep(step),
+    step,
+    mode: "strong",
     usesBucketW: true,
-    mayReforward: true,
+    arrival: undefined,
   };
 }

@@ -1,7 +1,9 @@
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
+import { limitsOf } from "../../core/mirror/mirror.ts";
 import type { WriteResult } from "../../ports/operations.ts";
-import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
+import { writeOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
+import { bucketTtlFor, type WritePlan } from "../quorum/write-plan.ts";
 import { KeySession } from "../sessions/key-session.ts";
 import { writeRestored } from "./restore-write.ts";
 import { write } from "./write.ts";
@@ -18,7 +20,7 @@ export async function writeForClient(
   const { request, target, w } = operation;
   const { restoreStart } = request;
   const session = KeySession.of(request, target, modules);
-  const plan = writePlanOf(operation, modules);
+  const plan = planOf(operation, modules);
   try {
     const { version, acked, isReplay, expiresAt } = await (restoreStart === undefined
       ? write(plan, session?.newest ?? NO_TIMESTAMP, modules)
@@ -34,6 +36,25 @@ export async function writeForClient(
   } catch (error) {
     throw session === undefined || restoreStart !== undefined ? error : withToken(error, session);
   }
+}
+
+function planOf(operation: WriteOperation, modules: ProtocolModules): WritePlan {
+  const { request, target, w, deadline } = operation;
+  const { key, preferenceList, extra } = target;
+  const clientWrite = writeOf(operation, modules);
+  return {
+    key,
+    write: clientWrite,
+    attempt: request.attempt,
+    preferenceList,
+    extra,
+    w,
+    deadline,
+    bucketTtlSeconds: bucketTtlFor(clientWrite, target.properties),
+    leasing: undefined,
+    r: target.replicas.r,
+    limits: limitsOf(target.mirror),
+  };
 }
 
 /**

@@ -22,7 +22,8 @@ import {
 import { confirmKnown } from "../retries/known-write.ts";
 import { queryTimestamp } from "../quorum/query-timestamp.ts";
 import { read, type ReadModules } from "../quorum/quorum-read.ts";
-import { checkConnected, replicate, type WritePlan, type Written } from "../quorum/replicate.ts";
+import { checkConnected, replicate, type Written } from "../quorum/replicate.ts";
+import type { WritePlan } from "../quorum/write-plan.ts";
 
 /** Covers slow clocks, and the client writes that were in flight at the start. */
 const BACKDATE_MS = 60_000;
@@ -44,7 +45,11 @@ function restoredRecord(plan: WritePlan, base: number, now: AssignedTimestamp): 
   const timestamp = (Math.max(base, plan.limits.writeAbove) + 1) as HlcTimestamp;
   // The TTL still counts from now.
   const version = versionOf(plan, { ...now, actor: LOWEST_ACTOR });
-  return encodeRecord(plan.key, { ...version, timestamp }, recentOf(timestamp, plan.identity));
+  return encodeRecord(
+    plan.key,
+    { ...version, timestamp },
+    recentOf(timestamp, plan.write.identity),
+  );
 }
 
 /** @throws KvError `condition-unmet` if it finds that a client has written or deleted the key */
@@ -66,7 +71,7 @@ export async function writeRestored(
   const record = restoredRecord(plan, base, now);
   const { timestamp } = record;
   const acked = await replicate(plan, { record, timestamp, purpose: "client" }, modules);
-  return { version: { timestamp, writeId: plan.identity.writeId }, acked };
+  return { version: { timestamp, writeId: plan.write.identity.writeId }, acked };
 }
 
 /** Reads the key's version. @throws KvError `condition-unmet` unless the restore may replace it */
@@ -82,7 +87,7 @@ async function replaceableTimestamp(
   const hasValue = version.content !== undefined && !isExpired(version, clock);
   // A tombstone from the future was written while a clock was wrong, and so is not known to be recent.
   const isReplaceable = hasValue
-    ? plan.content === undefined && timestamp <= start
+    ? plan.write.content === undefined && timestamp <= start
     : timestamp <= start || timestamp > modules.timestamps.latest(timestamp);
   if (isReplaceable) return timestamp;
   throw new KvError(

@@ -8,7 +8,8 @@ import {
   type WriteModules,
 } from "../quorum/assign-timestamp.ts";
 import { queryTimestamp } from "../quorum/query-timestamp.ts";
-import { checkConnected, replicate, type WritePlan, type Written } from "../quorum/replicate.ts";
+import { checkConnected, replicate, type Written } from "../quorum/replicate.ts";
+import type { WritePlan } from "../quorum/write-plan.ts";
 import { announcedAttempt, needsSecondQuery } from "../retries/announce-attempt.ts";
 import { mayBeRetry, raiseBarrier } from "../retries/attempt-barrier.ts";
 import { confirmKnown } from "../retries/known-write.ts";
@@ -63,8 +64,8 @@ export async function write(
 
   // 5. Another attempt may still be running with a higher timestamp. Make the key's later writes go above that one, so
   // that it cannot replace them. `hasRival`: a replica has seen its query, even if the client calls this one the first.
-  if (attempt !== undefined && (mayBeRetry(plan) || query.hasRival))
+  if (attempt !== undefined && (mayBeRetry(plan.write) || query.hasRival))
     await raiseBarrier(plan, { tag: attempt.tag, stored: { record, timestamp } }, modules);
   const expiresAt = expiryOf(plan, { timestamp, latest });
-  return { version: { timestamp, writeId: plan.identity.writeId }, acked, expiresAt };
+  return { version: { timestamp, writeId: plan.write.identity.writeId }, acked, expiresAt };
 }

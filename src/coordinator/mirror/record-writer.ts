@@ -12,7 +12,7 @@ import { partitionOfRecordKey } from "../../core/record-key.ts";
 import { filterInbound, needsLocalRecord } from "../../core/mirror/inbound-record.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { writeIdentity } from "../../core/version/write-identity.ts";
+import { clientWriteOf, PLAIN_ATTEMPT } from "../../core/version/client-write.ts";
 import type { Instant } from "../../ports/clock.ts";
 import { type GuardModules, runGuarded } from "../admission/config-guard.ts";
 import type { SequencerPlan } from "../sequencer/sequencer-plan.ts";
@@ -30,21 +30,8 @@ const CONCURRENT_GROUPS_MAX = 3;
 const GROUP_RECORDS_MIN = 16;
 const GROUP_MS_MAX = 150;
 const TIMEOUT_MS = 5_000;
-/** Fills the fields of a plan that describe a client's request. A mirrored record has none. */
-const NO_REQUEST = {
-  content: undefined,
-  ttlSeconds: undefined,
-  context: undefined,
-  condition: undefined,
-  identity: writeIdentity({
-    writeId: "mirror" as WriteId,
-    content: undefined,
-    ttlSeconds: undefined,
-  }),
-  attempt: 1,
-  durability: "sync",
-  action: "repair",
-} as const;
+/** A plan has a client's write, but a mirrored record has none. */
+const NO_WRITE = clientWriteOf("mirror" as WriteId, {}, PLAIN_ATTEMPT);
 
 /** Only the request for several keys can say that a record is mirrored, so a single key travels in it too. */
 const MIRRORED_WRITES: WritePhase = {
@@ -286,7 +273,11 @@ export class RecordWriter {
       configVersion: config.version,
       limits: limitsOf(mirror),
       mirror,
-      ...NO_REQUEST,
+      write: NO_WRITE,
+      attempt: 1,
+      action: "repair",
+      bucketTtlSeconds: undefined,
+      leasing: undefined,
     };
   }
 

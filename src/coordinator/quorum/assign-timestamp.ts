@@ -10,7 +10,8 @@ import type { Ballot } from "../../core/version/strong/ballot.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
 import { StorageError } from "../../ports/storage.ts";
-import { writeFailure, type WritePlan } from "./replicate.ts";
+import { writeFailure } from "./replicate.ts";
+import type { WritePlan } from "./write-plan.ts";
 import type { RoundModules } from "../engine/engine.ts";
 
 // Gives a write its HLC timestamp, and builds the version that carries it. A node's own timestamps stay below a limit
@@ -144,7 +145,11 @@ export function recordAbove(
   const version = versionOf(plan, { timestamp, actor: assigned.actor, latest: assigned.latest });
   // A record lists the ids of its key's recent writes, to recognise retries. `recent` has those of the local replica.
   // With them, a replica that has the same list can store the record as it arrives, without encoding a merged one.
-  return encodeRecord(plan.key, version, mergeRecent(recentOf(timestamp, plan.identity), recent));
+  return encodeRecord(
+    plan.key,
+    version,
+    mergeRecent(recentOf(timestamp, plan.write.identity), recent),
+  );
 }
 
 /** A TTL counts from the timestamp, capped at `latest`: after a clock was set back, timestamps can be days ahead. */
@@ -162,7 +167,8 @@ export function versionOf(
   assigned: AssignedTimestamp & Pick<Version, "actor">,
   ballot?: Ballot,
 ): Version {
-  const { content, identity, expiresBy, leasing } = plan;
+  const { leasing } = plan;
+  const { content, identity, expiresBy } = plan.write;
   const { timestamp, actor } = assigned;
   const expiresAt = expiryOf(plan, assigned);
   const version = { timestamp, actor, writeId: identity.writeId, content, expiresAt };
@@ -174,7 +180,7 @@ export function versionOf(
 
 /** When the version that a write stores expires, in Unix milliseconds. */
 export function expiryOf(
-  { content, ttlSeconds, bucketTtlSeconds, expiresBy }: WritePlan,
+  { write: { content, ttlSeconds, expiresBy }, bucketTtlSeconds }: WritePlan,
   assigned: AssignedTimestamp,
 ): number | undefined {
   // A write without content is a delete, and a tombstone has no TTL.

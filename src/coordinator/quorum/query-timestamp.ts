@@ -7,7 +7,8 @@ import type { Instant } from "../../ports/clock.ts";
 import type { RoundModules } from "../engine/engine.ts";
 import type { Phase } from "../engine/phase.ts";
 import { Round } from "../engine/round.ts";
-import { writeFailure, type WritePlan } from "./replicate.ts";
+import { writeFailure } from "./replicate.ts";
+import type { WritePlan } from "./write-plan.ts";
 
 const PLAIN_QUERY: Phase<TimestampQuery, TimestampQueryResponse> = {
   name: "timestamp",
@@ -37,15 +38,15 @@ export async function queryTimestamp(
   { engine }: Pick<RoundModules, "engine">,
   until?: Instant,
 ): Promise<QueryQuorum> {
-  const { key, deadline, identity, preferenceList: replicas } = plan;
+  const { key, deadline, write, preferenceList: replicas } = plan;
   const size = querySizeOf(sizesOf(plan), replicas);
   const round = new Round({
     phase: attempt === undefined ? PLAIN_QUERY : ANNOUNCED_QUERY,
-    item: { key, idHash: identity.idHash, attempt },
+    item: { key, idHash: write.identity.idHash, attempt },
     sharedKey: key,
     replicas,
     first: size.needed,
-    quorum: new QueryQuorum(size, earliestAttemptOf(plan)),
+    quorum: new QueryQuorum(size, earliestAttemptOf(plan.write)),
     deadline,
     until,
   });

@@ -1,72 +1,21 @@
 import { withoutExtra, writesNeeded } from "../../core/buckets/quorum-sizes.ts";
 import { responseAt, type GroupResponse, type ReplicaResponse } from "../../core/response.ts";
 import type { Durability } from "../../core/buckets/bucket.ts";
-import type { TimestampLimits } from "../../core/buckets/timestamp-limits.ts";
 import { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
-import type { NodeId } from "../../core/ids.ts";
 import { WriteQuorum } from "../../core/quorum/write-quorum.ts";
-import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import type { LeaseKind } from "../../core/version/strong/lease.ts";
-import type { Content, VersionIdentity } from "../../core/version/version.ts";
-import type { Update } from "../../core/version/update.ts";
-import type { WriteIdentity } from "../../core/version/write-identity.ts";
-import type { Instant } from "../../ports/clock.ts";
+import type { VersionIdentity } from "../../core/version/version.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
-import type { Deadline } from "../engine/deadline.ts";
 import type { RoundModules } from "../engine/engine.ts";
 import type { Phase } from "../engine/phase.ts";
 import { Round } from "../engine/round.ts";
+import type { RoutedWrite } from "./write-plan.ts";
 
-// The write phase of `lww` and `siblings` writes, and the plan and the errors that the writes of all modes share.
+// The write phase of `lww` and `siblings` writes, and the errors that the writes of all modes share.
 
 /** For the local write of a `siblings` sequencer: see `watchLocalWrite`. */
 const NO_DEADLINE = Number.POSITIVE_INFINITY;
-
-/** One attempt of a write, with the bucket's settings and the key's replicas filled in. */
-export interface WritePlan {
-  readonly key: RecordKey;
-  /** undefined: a delete or an update. */
-  readonly content: Content | undefined;
-  /** Derives the new value from the current one, as an increment does. */
-  readonly update?: Update | undefined;
-  /** The TTL set by the client; undefined: use the bucket's. */
-  readonly ttlSeconds: number | undefined;
-  /** Of `strong` puts: the TTL applies only if the key has no value, whose expiry stays otherwise. */
-  readonly keepTtl?: boolean | undefined;
-  /** The TTL ends by this time, in Unix milliseconds. */
-  readonly expiresBy?: number | undefined;
-  /** The bucket's TTL does not apply, which a sequencer must be told. */
-  readonly isPermanent?: boolean | undefined;
-  readonly bucketTtlSeconds?: number | undefined;
-  /** Set if replicas also time the TTL on their monotonic clocks, as a lease. Locks use this. */
-  readonly leasing?: LeaseKind | undefined;
-  readonly identity: WriteIdentity;
-  /**
-   * 1 for the client's first attempt. Only that one can fail as `not-applied`. On a sequencer it is always 1, because
-   * the coordinator needs the outcome of this attempt alone.
-   */
-  readonly attempt: number;
-  /**
-   * The client sent the attempt after this instant, so replicas must remember write ids at least that far back
-   * (`QueryQuorum.classify`). undefined for internal writes.
-   */
-  readonly sentAfter?: Instant | undefined;
-  /** An earlier attempt may have been applied, so look for it. Unlike `attempt`, it is accurate on a sequencer. */
-  readonly isRetry?: boolean | undefined;
-  readonly durability: Durability;
-  readonly preferenceList: readonly NodeId[];
-  /** How many more than N replicas the list has while the partition moves. Each quorum grows by that many. */
-  readonly extra: number;
-  /** The bucket's R, which decides how many replicas the timestamp query needs. */
-  readonly r: number;
-  readonly w: number;
-  /** The client did not set W, so a sequencer takes the bucket's from its own configuration. */
-  readonly usesBucketW?: boolean;
-  readonly deadline: Deadline;
-  readonly limits: TimestampLimits;
-}
 
 export interface Written {
   readonly version: VersionIdentity;
@@ -153,11 +102,12 @@ export const SEQUENCER_WRITES = {
  * @throws KvError `write-unavailable` or `no-space` if provably nothing was applied, otherwise `write-unknown`
  */
 export async function replicate(
-  plan: WritePlan,
+  plan: RoutedWrite,
   { phase, purpose, record, timestamp, watchLocalWrite }: Replicated,
   { engine }: Pick<RoundModules, "engine">,
 ): Promise<number> {
-  const { deadline, durability, key, preferenceList: replicas } = plan;
+  const { deadline, key, preferenceList: replicas } = plan;
+  const { durability } = plan.write;
   const phases = watchLocalWrite === undefined ? CLIENT_WRITES : SEQUENCER_WRITES;
   // Replicas take a tombstone in a message with several keys for part of a bulk delete, and do not cache it.
   const isLoneDelete = record.mode === "lww" && record.isDeleted && deadline.batch === undefined;
@@ -191,7 +141,7 @@ export async function replicate(
  * @throws KvError `write-unavailable`
  */
 export function checkConnected(
-  plan: WritePlan,
+  plan: RoutedWrite,
   { replicas }: Pick<RoundModules, "replicas">,
 ): void {
   const { preferenceList } = plan;
@@ -219,9 +169,14 @@ interface WriteFailureFacts {
 }
 
 /** The error of a failed write. An earlier attempt may have been applied even if this one provably was not. */
-export function writeFailure({ attempt, identity }: WritePlan, facts: WriteFailureFacts): KvError {
+export function writeFailure({ attempt, write }: RoutedWrite, facts: WriteFailureFacts): KvError {
   const { outcome, needed, acked, timestamp: stamp, cause } = facts;
-  const data = { needed, acked, writeId: identity.writeId, ...(stamp !== undefined && { stamp }) };
+  const data = {
+    needed,
+    acked,
+    writeId: write.identity.writeId,
+    ...(stamp !== undefined && { stamp }),
+  };
   if (outcome === "not-applied" && attempt === 1) {
     const code = facts.isOutOfSpace === true ? "no-space" : "write-unavailable";
     return new KvError(code, facts.detail, data, { cause });

@@ -5,7 +5,7 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { QueryQuorum } from "../../core/quorum/query-quorum.ts";
 import type { RoundModules } from "../engine/engine.ts";
 import type { AssignedTimestamp } from "../quorum/assign-timestamp.ts";
-import type { WritePlan } from "../quorum/replicate.ts";
+import type { WritePlan } from "../quorum/write-plan.ts";
 
 /**
  * What a write announces in its timestamp queries. An attempt is one try of a write; all have the same write id.
@@ -28,7 +28,7 @@ export function announcedAttempt(
   { replicas }: Pick<RoundModules, "replicas">,
   timestamp = localClock,
 ): QueryingAttempt | undefined {
-  if (plan.sentAfter === undefined || !hasOverlap(plan)) return undefined;
+  if (plan.write.sentAfter === undefined || !hasOverlap(plan)) return undefined;
   return { tag: (crc32OfText(replicas.self) ^ localClock) >>> 0, timestamp };
 }
 

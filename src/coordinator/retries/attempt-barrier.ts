@@ -11,7 +11,8 @@ import type { KvRecord } from "../../core/version/record.ts";
 import { withMark } from "../../core/version/siblings/retried-writes.ts";
 import { withChanges } from "../../core/version/siblings/siblings.ts";
 import type { WriteIdHash } from "../../core/version/write-identity.ts";
-import { replicate, writeFailure, type WritePlan } from "../quorum/replicate.ts";
+import { replicate, writeFailure } from "../quorum/replicate.ts";
+import type { WritePlan } from "../quorum/write-plan.ts";
 import type { RoundModules } from "../engine/engine.ts";
 import { Round } from "../engine/round.ts";
 import { ANNOUNCED_QUERY } from "../quorum/query-timestamp.ts";
@@ -33,11 +34,8 @@ interface StoredWrite {
 }
 
 /** Whether another attempt may be on its way. The write then needs {@link raiseBarrier} even if its query met none. */
-export function mayBeRetry({
-  identity,
-  isRetry,
-}: Pick<WritePlan, "identity" | "isRetry">): boolean {
-  return isRetry === true || mayBeUnmarkedRetry(identity);
+export function mayBeRetry({ identity, isRetry }: WritePlan["write"]): boolean {
+  return isRetry || mayBeUnmarkedRetry(identity);
 }
 
 /**
@@ -74,10 +72,10 @@ export async function raiseBarrier(
   { tag, stored }: Pick<QueryingAttempt, "tag"> & { readonly stored: StoredWrite },
   modules: RoundModules,
 ): Promise<void> {
-  const { key, identity } = plan;
+  const { key, write } = plan;
   const { timestamp } = stored;
   const witnesses = await queryWitnesses(plan, { tag, timestamp }, modules);
-  const record = withGuard(key, identity.idHash, stored, witnesses);
+  const record = withGuard(key, write.identity.idHash, stored, witnesses);
   if (record === undefined) return;
   // The write is stored, so no failure may report that it was not applied. Any `attempt` above 1 ensures that.
   const asRetry = { ...plan, attempt: 2 };
@@ -90,10 +88,10 @@ async function queryWitnesses(
   { tag, timestamp }: QueryingAttempt,
   modules: RoundModules,
 ): Promise<WitnessQuorum> {
-  const { key, deadline, identity, preferenceList: replicas } = plan;
+  const { key, deadline, write, preferenceList: replicas } = plan;
   const size = { replicas, needed: barrierNeeded(sizesOf(plan)) };
   // The tag tells this attempt from the others. Replicas note a query's timestamp, so this one sends none.
-  const query = { key, idHash: identity.idHash, attempt: { tag, timestamp: NO_TIMESTAMP } };
+  const query = { key, idHash: write.identity.idHash, attempt: { tag, timestamp: NO_TIMESTAMP } };
   for (let tries = 0; ; tries++) {
     const quorum = new WitnessQuorum(size);
     const options = { item: query, sharedKey: key, replicas, quorum, deadline };

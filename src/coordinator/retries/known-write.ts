@@ -6,7 +6,8 @@ import type { NodeId } from "../../core/ids.ts";
 import type { Witness } from "../../core/quorum/query-quorum.ts";
 import { Tally } from "../../core/quorum/tally.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { replicate, writeFailure, type WritePlan, type Written } from "../quorum/replicate.ts";
+import { replicate, writeFailure, type Written } from "../quorum/replicate.ts";
+import type { WritePlan } from "../quorum/write-plan.ts";
 import type { RoundModules } from "../engine/engine.ts";
 import { Round } from "../engine/round.ts";
 import { fetchPhase, type Found } from "../quorum/read-phases.ts";
@@ -47,22 +48,24 @@ export async function confirmKnown(
   modules: RoundModules,
 ): Promise<Written & { readonly record: KvRecord }> {
   assert(witnesses.length > 0, "a replica has reported the write id");
-  const { writeId, contentHash } = plan.identity;
+  const { writeId, contentHash } = plan.write.identity;
   // If the id has left the record's recent writes but is still on a sibling, the replica hashes that sibling instead.
   // That hash omits the TTL, because a version stores only its expiry.
   const hasSameContent = ({ write }: Witness): boolean =>
     write.contentHash === contentHash ||
-    write.contentHash === unlistedHashOf({ writeId, content: plan.content });
+    write.contentHash === unlistedHashOf({ writeId, content: plan.write.content });
   const same = witnesses.filter(hasSameContent);
   // Concurrent attempts may have been stored under different timestamps. Confirm the newest.
   const newest = same.toSorted((a, b) => b.write.timestamp - a.write.timestamp)[0];
-  if (newest === undefined) throw reusedIdError(plan.identity);
+  if (newest === undefined) throw reusedIdError(plan.write.identity);
   const { timestamp } = newest.write;
   const holders = same.filter(({ write }) => write.timestamp === timestamp).map(({ node }) => node);
   modules.telemetry.metrics.knownWrites.with().add();
   const found = await fetchRecord(plan, { timestamp, holders }, modules);
   const record =
-    announced === undefined ? found : withWriteListed(plan.key, found, plan.identity, timestamp);
+    announced === undefined
+      ? found
+      : withWriteListed(plan.key, found, plan.write.identity, timestamp);
   // A replica has the write, so no failure may report "not applied". An attempt number above 1 ensures that.
   const asRetry = { ...plan, attempt: 2 };
   const acked = await replicate(asRetry, { record, timestamp, purpose: "repair" }, modules);

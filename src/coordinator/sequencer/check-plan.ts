@@ -23,7 +23,7 @@ export function checkPlan(plan: SequencerPlan, modules: CheckModules): void {
     throw notSequenced(plan, "no longer owns the key's partition");
   if (plan.action === "write") {
     // A nearly full disk rejects ordinary writes, but keeps a reserve for deletes and leases.
-    if (!hasSpaceFor("client") && !hasSpaceFor(reserveWriteOf(plan) ?? "client"))
+    if (!hasSpaceFor("client") && !hasSpaceFor(reserveWriteOf(plan.write) ?? "client"))
       throw notSequenced(plan, reasonText("no-space"));
     if (!isWritable(plan.mirror)) throw notSequenced(plan, "has the bucket as a read-only mirror");
   }
@@ -35,7 +35,10 @@ export function checkPlan(plan: SequencerPlan, modules: CheckModules): void {
 }
 
 /** Whether this attempt is so late that a retry may have overtaken it, and its write id been dropped since. */
-function isTooOld({ sentAfter }: SequencerPlan, { clock, windowLimits }: CheckModules): boolean {
+function isTooOld(
+  { write: { sentAfter } }: SequencerPlan,
+  { clock, windowLimits }: CheckModules,
+): boolean {
   const ageMs = sentAfter === undefined ? 0 : clock.now() - sentAfter;
   // Write ids are kept for at least `RECENT_MS`, so the first test settles most cases. An older attempt is still safe
   // unless it is from before `agedUpTo`, up to which ids may have been dropped.

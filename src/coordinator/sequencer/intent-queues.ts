@@ -267,8 +267,8 @@ export class IntentQueues {
 export const LOCKED: SequencerResponse = { kind: "locked" };
 const BUSY: SequencerResponse = { kind: "step", result: { isApplied: false } };
 
-function nameOf({ step, identity }: SequencerRequest): string {
-  return attemptOfStep(step) ?? identity.writeId;
+function nameOf({ step, write }: SequencerRequest): string {
+  return attemptOfStep(step) ?? write.identity.writeId;
 }
 
 function locksIn(response: SequencerResponse): LockState | undefined {

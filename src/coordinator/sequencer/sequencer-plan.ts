@@ -5,48 +5,32 @@ import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { dependsOnConfig, type ReplicaSet } from "../../core/layout/replica-set.ts";
 import { USUAL_W, type SequencerRequest } from "../../core/messages/sequencer.ts";
-import { limitsOf, mirrorOfKey } from "../../core/mirror/mirror.ts";
+import { limitsOf, mirrorOfKey, type Mirror } from "../../core/mirror/mirror.ts";
 import { bucketOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
 import { reasonText } from "../../core/response.ts";
-import { isConditional, type Condition } from "../../core/version/strong/condition.ts";
+import { isConditional } from "../../core/version/strong/condition.ts";
 import { isLabelled } from "../../core/version/strong/lease-label.ts";
 import type { LeaseKind } from "../../core/version/strong/lease.ts";
-import type { Content } from "../../core/version/version.ts";
+import type { ClientWrite } from "../../core/version/client-write.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Deadline } from "../engine/deadline.ts";
-import type { ForwardPlan } from "../forwarding/forward-plan.ts";
 import { writeFailure } from "../quorum/replicate.ts";
+import { bucketTtlFor, type WritePlan } from "../quorum/write-plan.ts";
 
 /** A forwarded operation as the key's sequencer runs it, with the replicas and settings from its own configuration. */
-export interface SequencerPlan extends ForwardPlan {
+export interface SequencerPlan extends WritePlan, Pick<SequencerRequest, "action" | "step"> {
   /** The key as text, for use in Maps. */
   readonly keyId: string;
   readonly properties: BucketProperties;
+  /** Set if the bucket is replicated to or from another cluster. It may then be read-only, or just promoted. */
+  readonly mirror: Mirror | undefined;
   /** The version of the cluster configuration from which this plan's bucket and replicas were taken. */
   readonly configVersion: number;
 }
 
 /** @throws KvError `write-unavailable` if the configuration lacks the bucket */
 export function planOf(
-  {
-    key,
-    identity,
-    content,
-    ttlSeconds,
-    keepTtl,
-    expiresBy,
-    isPermanent,
-    durability,
-    w,
-    action,
-    context,
-    condition,
-    update,
-    sentAfter,
-    isRetry,
-    mustNotGrow,
-    step,
-  }: SequencerRequest,
+  { action, key, write, w, step }: SequencerRequest,
   deadline: Deadline,
   { buckets, layout, mirrors, version }: ClusterConfig,
   self: NodeId,
@@ -58,47 +42,33 @@ export function planOf(
     throw new KvError(
       "write-unavailable",
       `node '${self}', which orders the writes of this key, does not know the bucket, which was just created or removed; nothing was written`,
-      { needed: w, acked: 0, writeId: identity.writeId },
+      { needed: w, acked: 0, writeId: write.identity.writeId },
     );
   }
   const replicas = layout.replicaSet(partitionOfRecordKey(key), properties);
   const needed = wOf({ w, action }, replicas);
-  const bucketTtlSeconds = isPermanent === true ? undefined : properties.ttlSeconds;
-  const hasTtl = (ttlSeconds ?? bucketTtlSeconds) !== undefined;
-  const hasLeases = hasTtl && properties.mode === "strong";
+  const bucketTtlSeconds = bucketTtlFor(write, properties);
+  const hasTtl = (write.ttlSeconds ?? bucketTtlSeconds) !== undefined;
   const mirror = mirrorOfKey({ mirrors }, key);
   return {
-    action,
     key,
-    keyId: latin1Text(key),
-    content,
-    ttlSeconds,
-    keepTtl,
-    expiresBy,
-    bucketTtlSeconds,
-    leasing: hasLeases ? leaseKindFor(condition, content) : undefined,
-    // The coordinator accounts for earlier attempts. It needs the outcome of this attempt alone, because it may try
-    // another replica next.
+    write,
     attempt: 1,
-    sentAfter,
-    isRetry,
-    mustNotGrow,
-    step,
-    durability,
-    r: replicas.r,
-    w: needed,
-    needsLease: dependsOnConfig(needed, replicas),
-    context,
-    condition,
-    update,
-    identity,
     preferenceList: replicas.list,
     extra: replicas.extra,
+    w: needed,
     deadline,
-    properties,
-    configVersion: version,
+    bucketTtlSeconds,
+    leasing: hasTtl && properties.mode === "strong" ? leaseKindFor(write) : undefined,
+    r: replicas.r,
     limits: limitsOf(mirror),
+    action,
+    step,
+    keyId: latin1Text(key),
+    properties,
     mirror,
+    configVersion: version,
+    needsLease: dependsOnConfig(needed, replicas),
   };
 }
 
@@ -116,14 +86,14 @@ function wOf({ w, action }: Pick<SequencerRequest, "w" | "action">, replicas: Re
  * it does with the condition's `lease` flag, or with the `; lease=` label that its locks add to the content type. Any
  * other conditional write may be a lock too, so its kind is `inferred`.
  */
-function leaseKindFor(condition: Condition | undefined, content: Content | undefined): LeaseKind {
+function leaseKindFor({ condition, content }: ClientWrite): LeaseKind {
   if (!isConditional(condition)) return "plain";
   if (condition.lease === true || isLabelled(content?.contentType)) return "requested";
   return "inferred";
 }
 
 /** Called when a write starts. If it is too late for that, the write times out without sending anything. */
-export function checkStart({ deadline }: ForwardPlan, startBy: Instant): void {
+export function checkStart({ deadline }: SequencerPlan, startBy: Instant): void {
   if (deadline.isPast(startBy)) deadline.timeOut();
 }
 
@@ -132,7 +102,7 @@ export function checkStart({ deadline }: ForwardPlan, startBy: Instant): void {
  *
  * @param why completes the sentence "the replica that sequences the write …"
  */
-export function notSequenced(plan: ForwardPlan, why: string): KvError {
+export function notSequenced(plan: SequencerPlan, why: string): KvError {
   const isOutOfSpace = why === reasonText("no-space");
   const detail = `the replica that sequences the write ${why}; nothing was written`;
   return writeFailure(plan, {

@@ -95,14 +95,14 @@ export class WritePause {
    * transaction. Only a transaction's first step waits: the lock of its primary key, which names no other `primary`.
    * One that already holds a key must be able to finish, or it would stay half applied throughout the pause.
    */
-  #pausedUntil({ action, key, step, ttlSeconds }: SequencerRequest): Instant {
+  #pausedUntil({ action, key, step, write }: SequencerRequest): Instant {
     if (step !== undefined)
       return step.kind === "lock" && step.primary === undefined ? this.#pauseEndsAt : 0;
     if (!this.#holdsPlainWrites) return 0;
     const bucket = this.#clusterConfig().buckets.get(bucketOfRecordKey(key));
     if (action !== "write" || bucket?.mode !== "strong") return 0;
     // The share counts from the start of the pause, because a write that is held arrives again after each short wait.
-    const ttlMs = 1_000 * (ttlSeconds ?? bucket.ttlSeconds ?? Infinity);
+    const ttlMs = 1_000 * (write.ttlSeconds ?? bucket.ttlSeconds ?? Infinity);
     return Math.min(this.#pauseEndsAt, this.#pauseBegunAt + ttlMs * TTL_SHARE_MAX);
   }
 

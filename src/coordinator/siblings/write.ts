@@ -4,7 +4,7 @@ import { KvError } from "../../core/errors.ts";
 import type { WriteResult } from "../../ports/operations.ts";
 import { proposingOrder, queryOrder } from "../engine/replica-order.ts";
 import { forward } from "../forwarding/forward.ts";
-import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
+import { forwardPlanOf, writeOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
 /**
@@ -21,11 +21,12 @@ export async function write(
   const { replicas, tokens } = modules;
   const session = KeySession.of(request, target, modules);
   const context = contextOf(operation, modules);
-  const plan = writePlanOf(operation, modules, { action: "write", condition: undefined, context });
+  const clientWrite = writeOf(operation, modules, { context });
+  const plan = forwardPlanOf(operation, clientWrite, { mode: "siblings", action: "write" });
   // In a bucket at its quota, a sequencer checks that the write does not enlarge its own record. Two sequencers could
   // each pass that check and together add a sibling, so all coordinators must then choose the same one.
   const order =
-    plan.mustNotGrow === true
+    plan.write.mustNotGrow === true
       ? proposingOrder(replicas, plan.preferenceList)
       : queryOrder(replicas, plan.preferenceList, "forward");
   const forwarded = await forward(plan, order, modules);
@@ -42,7 +43,7 @@ export async function write(
 
 /** @returns undefined: the client sent none. */
 function contextOf(
-  { content, request: { context }, target: { key, properties } }: WriteOperation,
+  { request: { content, context }, target: { key, properties } }: WriteOperation,
   { tokens }: Pick<ProtocolModules, "tokens">,
 ): CausalContext | undefined {
   if (context !== undefined) return tokens.parse(key, context);

@@ -1,8 +1,7 @@
-import { NO_LIMITS } from "../../core/buckets/timestamp-limits.ts";
 import { KvError } from "../../core/errors.ts";
 import type { SequencerAction } from "../../core/messages/sequencer.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { writeIdentity } from "../../core/version/write-identity.ts";
+import { clientWriteOf, PLAIN_ATTEMPT } from "../../core/version/client-write.ts";
 import { forward } from "../forwarding/forward.ts";
 import { proposingOrder } from "../engine/replica-order.ts";
 import type { RegisterPlan } from "./query-register.ts";
@@ -37,27 +36,20 @@ export async function confirmRegister(
 ): Promise<RegisterRead> {
   // The read travels as a forwarded write without content. The proposer responds as it does to a failed condition: with
   // `unmet` and the register's record.
-  const noContent = { content: undefined, ttlSeconds: undefined };
-  const identity = writeIdentity({ writeId: modules.generateWriteId(), ...noContent });
   const replicas = proposingOrder(modules.replicas, preferenceList);
   const request = {
     key,
-    ...noContent,
-    identity,
+    write: clientWriteOf(modules.generateWriteId(), {}, PLAIN_ATTEMPT),
     attempt: 1,
-    durability: "sync",
-    deadline,
     preferenceList,
     extra,
-    r: w,
     w,
-    usesBucketW,
-    // The proposer takes the limits from its own configuration.
-    limits: NO_LIMITS,
+    deadline,
     action,
-    context: undefined,
-    condition: undefined,
-    mayReforward: true,
+    step: undefined,
+    mode: "strong",
+    usesBucketW,
+    arrival: undefined,
   } as const;
   try {
     const found = await forward(request, replicas, modules);

@@ -9,7 +9,7 @@ import type { WriteResult } from "../../ports/operations.ts";
 import { proposingOrder } from "../engine/replica-order.ts";
 import { forward, type ForwardResult } from "../forwarding/forward.ts";
 import type { ForwardPlan } from "../forwarding/forward-plan.ts";
-import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
+import { forwardPlanOf, writeOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
 import { KeySession } from "../sessions/key-session.ts";
 import { assert } from "../../core/assert.ts";
 
@@ -25,13 +25,13 @@ export async function write(
 ): Promise<WriteResult> {
   // Undefined without a client session. Created first, so that an invalid token fails before anything is written.
   const session = KeySession.of(operation.request, operation.target, modules);
-  const plan = forwardPlanOf(operation, modules);
+  const plan = planOf(operation, modules);
   const order = proposingOrder(modules.replicas, plan.preferenceList);
   const decided = await forward(plan, order, modules);
   return writeResultOf(operation, plan, decided, session);
 }
 
-function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): ForwardPlan {
+function planOf(operation: WriteOperation, modules: ProtocolModules): ForwardPlan {
   const { request } = operation;
   // `lease` asks for a TTL that never ends early, as a lock needs, and is valid only with a condition. `wait` implies
   // it: such a write queues until the key has no value, which is how a client acquires a lock.
@@ -40,7 +40,10 @@ function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): For
   // `kv key repair` sends `If-Match: "none"`, which no version matches. The proposer then proposes the current value
   // again, so that stale replicas catch up.
   const action = isRepair(condition) ? "repair" : "write";
-  return writePlanOf(operation, modules, { action, condition, context: undefined });
+  return forwardPlanOf(operation, writeOf(operation, modules, { condition }), {
+    mode: "strong",
+    action,
+  });
 }
 
 /** @throws KvError `condition-unmet` with the current ETag; `key-not-found` for a touch */
@@ -84,7 +87,7 @@ function writeResultOf(
 }
 
 function unmetError(plan: ForwardPlan, record: StrongRecord | undefined): KvError {
-  const { condition } = plan;
+  const { condition } = plan.write;
   // The proposer has already decided whether the value has expired, so view it at time 0.
   const { version } = viewOf(record, NO_TIMESTAMP);
   const live = version?.content === undefined ? undefined : version;
@@ -95,10 +98,11 @@ function unmetError(plan: ForwardPlan, record: StrongRecord | undefined): KvErro
   const isNotApplied =
     plan.attempt === 1 || rulesOutEarlierAttempt(condition, record?.recent ?? EMPTY_BYTES);
   // A touch changes the TTL of an existing value. If its own condition holds, it failed only for lack of a value.
-  const isMissing = plan.update?.kind === "touch" && live === undefined && isMet(condition, live);
+  const isMissing =
+    plan.write.update?.kind === "touch" && live === undefined && isMet(condition, live);
   return new KvError(isMissing ? "key-not-found" : "condition-unmet", detail, {
     outcome: isNotApplied ? "not-applied" : "unknown",
-    writeId: plan.identity.writeId,
+    writeId: plan.write.identity.writeId,
     ...(live !== undefined && { etag: etagOf(live) }),
   });
 }

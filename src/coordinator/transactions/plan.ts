@@ -3,8 +3,9 @@ import type { NodeId } from "../../core/ids.ts";
 import type { Rejection, StepResult } from "../../core/messages/transaction-step.ts";
 import type { Condition } from "../../core/version/strong/condition.ts";
 import type { Instant } from "../../ports/clock.ts";
+import type { ClientWrite } from "../../core/version/client-write.ts";
 import type { AdmittedKey } from "../admission/operation.ts";
-import type { StepScope, StepWrite } from "../intents/steps.ts";
+import type { StepScope } from "../intents/steps.ts";
 
 // What each attempt of a transaction is given, and how it can end.
 
@@ -17,7 +18,7 @@ export interface Participant {
   readonly preferenceList: readonly NodeId[];
   readonly condition: Condition | undefined;
   /** undefined if the key is only checked. */
-  readonly write: StepWrite | undefined;
+  readonly write: ClientWrite | undefined;
 }
 
 export interface TransactionPlan extends StepScope {

@@ -12,7 +12,7 @@ import {
   TRANSACTION_BYTES_MAX,
   TRANSACTION_KEYS_MAX,
 } from "../../core/version/strong/intent.ts";
-import { writeIdentity } from "../../core/version/write-identity.ts";
+import { clientWriteOf, PLAIN_ATTEMPT, type ClientWrite } from "../../core/version/client-write.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type {
   AtomicReadRequest,
@@ -34,7 +34,6 @@ import { targetOf } from "../target.ts";
 import type { Participant, TransactionPlan } from "./plan.ts";
 import { runTransaction, type RunModules } from "./run-transaction.ts";
 import { Strategies } from "./strategy.ts";
-import type { StepWrite } from "../intents/steps.ts";
 import { RESPONSE_BYTES_MAX } from "../admission/response-budget.ts";
 import { sizeOf } from "../batching/batch.ts";
 
@@ -209,7 +208,7 @@ export class Transactions {
   /** @param writes by operation; undefined for a mere check */
   #planOf(
     placed: readonly Admitted<Placed>[],
-    writes: readonly (StepWrite | undefined)[],
+    writes: readonly (ClientWrite | undefined)[],
     deadline: Deadline,
   ): TransactionPlan {
     const { endsAt, span } = deadline;
@@ -326,12 +325,9 @@ function writeRequestOf(
 function stepWriteOf(
   write: WriteRequest | undefined,
   { writeId, sentAfter, isRetry }: { writeId: WriteId; sentAfter: Instant; isRetry: boolean },
-): StepWrite {
+): ClientWrite {
   assert(write !== undefined, "each write has been admitted");
-  const { content, update, ttlSeconds, keepTtl, isPermanent, mustNotGrow } = write;
-  const stored = { content, update, ttlSeconds, keepTtl, isPermanent };
-  const identity = writeIdentity({ writeId, ...stored });
-  return { ...stored, mustNotGrow, identity, sentAfter, isRetry };
+  return clientWriteOf(writeId, write, { ...PLAIN_ATTEMPT, sentAfter, isRetry });
 }
 
 /** The hash distinguishes a retry from another use of its write id. */

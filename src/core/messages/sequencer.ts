@@ -1,5 +1,4 @@
 import type { ReplicaResponse, Failure } from "../response.ts";
-import type { Durability } from "../buckets/bucket.ts";
 import { copyBytes, EMPTY_BYTES, utf8 } from "../encoding/bytes.ts";
 import { CONTEXT_ENTRY_BYTES, decodeContext, encodeContext } from "../causal/context.ts";
 import { NOTHING_SEEN, type CausalContext } from "../causal/vector-clock.ts";
@@ -13,12 +12,13 @@ import { isRepair, REPAIR, type Condition } from "../version/strong/condition.ts
 import type { StrongRecord } from "../version/strong/strong-record.ts";
 import type { Update, WriteEffects } from "../version/update.ts";
 import { ttlMsOf, type Content } from "../version/version.ts";
-import { writeIdentity, type WriteIdentity } from "../version/write-identity.ts";
+import type { ClientWrite } from "../version/client-write.ts";
+import { writeIdentity } from "../version/write-identity.ts";
 import { errorBytes, parseError, parseJson } from "./error.ts";
 import { lastRegister } from "./vote.ts";
 import type { LockState } from "../version/strong/intent-list.ts";
 import { readStep, readStepResult, writeStep, writeStepResult } from "./step-codec.ts";
-import { actionOfStep, NO_WRITE_IDENTITY, type Step, type StepResult } from "./transaction-step.ts";
+import { actionOfStep, NO_WRITE, type Step, type StepResult } from "./transaction-step.ts";
 
 // The `forward` request and its response. A write to a `siblings` or `strong` key must run on one replica of the key,
 // its sequencer, which orders that key's writes. A coordinator forwards the whole write to it, and gets the result.
@@ -33,35 +33,10 @@ export type SequencerAction = "write" | "read" | "repair";
 export interface SequencerRequest {
   readonly action: SequencerAction;
   readonly key: RecordKey;
-  readonly identity: WriteIdentity;
-  /** undefined: a delete or an update. */
-  readonly content: Content | undefined;
-  readonly ttlSeconds: number | undefined;
-  /** A put keeps the expiry of the value that it replaces. */
-  readonly keepTtl?: boolean | undefined;
-  /** The TTL ends by this time, in Unix milliseconds. */
-  readonly expiresBy?: number | undefined;
-  /** The bucket's TTL does not apply. */
-  readonly isPermanent?: boolean | undefined;
-  readonly durability: Durability;
+  /** `RemoteReplica` translates its `sentAfter` to the sequencer's clock. */
+  readonly write: ClientWrite;
   /** {@link USUAL_W} means the bucket's W in the sequencer's configuration. */
   readonly w: number;
-  /** undefined: the client sent none. */
-  readonly context: CausalContext | undefined;
-  /** Of writes to strong buckets only. */
-  readonly condition: Condition | undefined;
-  /** A change of the stored value, such as an increment. Of writes to strong buckets only. */
-  readonly update?: Update | undefined;
-  /**
-   * The client sent this attempt after this instant. `RemoteReplica` translates it to the sequencer's monotonic clock.
-   * Replicas remember write ids for a limited time, so an attempt that was delayed for longer could be applied twice,
-   * and the sequencer must know its age. Of client writes only.
-   */
-  readonly sentAfter?: number | undefined;
-  /** Only with `sentAfter`: an earlier attempt may have been applied. */
-  readonly isRetry?: boolean | undefined;
-  /** The bucket has reached its quota, so the write fails if the key would grow. */
-  readonly mustNotGrow?: boolean | undefined;
   /**
    * One atomic change of the key for a transaction, such as locking, committing or releasing it. The content and the
    * update are then only staged, until the commit.
@@ -149,33 +124,34 @@ const STEP_MARK = 0xfffe;
  * The checksum is needed because the value is not yet part of a record, which has its own.
  */
 export function encodeSequencerRequest(writer: ByteWriter, request: SequencerRequest): void {
-  const { action, content, ttlSeconds, context, sentAfter, step } = request;
+  const { action, step, write } = request;
+  const { content, ttlSeconds, expiresBy, context, sentAfter } = write;
   const isImplied = action === "write" || step !== undefined;
-  const condition = isImplied ? request.condition : CONDITIONS[action];
+  const condition = isImplied ? write.condition : CONDITIONS[action];
   const start = writer.length;
-  writer.u8(flagsOf(request, condition));
-  const secondFlags = secondFlagsOf(request);
+  writer.u8(flagsOf(write, condition));
+  const secondFlags = secondFlagsOf(write);
   if (secondFlags !== 0) writer.u8(SECOND_FLAGS_MARK | secondFlags);
   writer.u8(request.w);
   if (sentAfter !== undefined) writer.u64(Math.floor(sentAfter) + SENT_AFTER_BIAS_MS);
-  writer.shortText(request.identity.writeId);
+  writer.shortText(write.identity.writeId);
   if (content?.contentType !== undefined) writer.shortText(content.contentType);
   if (content?.contentEncoding !== undefined) writer.shortText(content.contentEncoding);
   if (ttlSeconds !== undefined) writer.u64(Math.ceil(ttlMsOf(ttlSeconds)));
-  if (request.expiresBy !== undefined) writer.u64(request.expiresBy);
+  if (expiresBy !== undefined) writer.u64(expiresBy);
   if (context !== undefined) writeContext(writer, context);
   if (condition !== undefined) writeJson(writer, condition);
   if (step !== undefined) {
     writer.u16(STEP_MARK);
     writeStep(writer, step);
   }
-  writeJson(writer, request.update);
+  writeJson(writer, write.update);
   if (content !== undefined) writer.bytes(content.value);
   writeChecksum(writer, request.key, start);
 }
 
 function flagsOf(
-  { content, ttlSeconds, durability, context }: SequencerRequest,
+  { content, ttlSeconds, durability, context }: ClientWrite,
   condition: Condition | undefined,
 ): number {
   return (
@@ -197,10 +173,10 @@ function secondFlagsOf({
   keepTtl,
   expiresBy,
   isPermanent,
-}: SequencerRequest): number {
+}: ClientWrite): number {
   return (
     (sentAfter === undefined ? 0 : SECOND_FLAG_SENT_AFTER) |
-    (sentAfter !== undefined && isRetry === true ? SECOND_FLAG_RETRY : 0) |
+    (sentAfter !== undefined && isRetry ? SECOND_FLAG_RETRY : 0) |
     (mustNotGrow === true ? SECOND_FLAG_MUST_NOT_GROW : 0) |
     (keepTtl === true ? SECOND_FLAG_KEEP_TTL : 0) |
     (isPermanent === true ? SECOND_FLAG_PERMANENT : 0) |
@@ -239,30 +215,28 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   const keepTtl = secondFlags & SECOND_FLAG_KEEP_TTL ? true : undefined;
   const isPermanent = secondFlags & SECOND_FLAG_PERMANENT ? true : undefined;
   const isBare =
-    writeId === NO_WRITE_IDENTITY.writeId &&
+    writeId === NO_WRITE.identity.writeId &&
     (content ?? ttlSeconds ?? keepTtl ?? update) === undefined;
   const identity = isBare
-    ? NO_WRITE_IDENTITY
+    ? NO_WRITE.identity
     : writeIdentity({ writeId, content, ttlSeconds, keepTtl, isPermanent, update });
-  return {
-    action,
-    key,
-    identity,
+  // In the order of `clientWriteOf`, so that V8 gives both the same shape.
+  const write: ClientWrite = {
     content,
+    update,
     ttlSeconds,
     keepTtl,
-    expiresBy,
     isPermanent,
+    expiresBy,
+    mustNotGrow: secondFlags & SECOND_FLAG_MUST_NOT_GROW ? true : undefined,
     durability,
-    w,
     context,
     condition,
-    update,
     sentAfter,
-    isRetry: sentAfter === undefined ? undefined : (secondFlags & SECOND_FLAG_RETRY) !== 0,
-    mustNotGrow: secondFlags & SECOND_FLAG_MUST_NOT_GROW ? true : undefined,
-    step,
+    isRetry: sentAfter !== undefined && (secondFlags & SECOND_FLAG_RETRY) !== 0,
+    identity,
   };
+  return { action, key, write, w, step };
 }
 
 /**

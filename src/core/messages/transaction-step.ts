@@ -4,7 +4,7 @@ import type { KnownWrite } from "../version/recent-writes.ts";
 import { namesVersion, type Condition } from "../version/strong/condition.ts";
 import { attemptOf, type Intent, type KeyText } from "../version/strong/intent.ts";
 import type { Claim } from "../version/strong/intent-list.ts";
-import { writeIdentity } from "../version/write-identity.ts";
+import { clientWriteOf, PLAIN_ATTEMPT } from "../version/client-write.ts";
 
 // The steps that a transaction's coordinator sends to the proposers of its keys.
 //
@@ -143,11 +143,7 @@ export interface StepResult {
 }
 
 /** Of the steps that carry no write. */
-export const NO_WRITE_IDENTITY = writeIdentity({
-  writeId: "step" as WriteId,
-  content: undefined,
-  ttlSeconds: undefined,
-});
+export const NO_WRITE = clientWriteOf("step" as WriteId, {}, PLAIN_ATTEMPT);
 
 /**
  * After a try without a response, a `read` may go to the next replica. A `write` has an unknown outcome then, because

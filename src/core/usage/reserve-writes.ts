@@ -76,10 +76,11 @@ export function addsNothing(write: RequestedWrite, present: Version | undefined)
  * lease frees none for other keys, because it may have come from the extra allowance.
  */
 export function growthBytesOf(
-  write: RequestedWrite & { readonly key: RecordKey },
+  key: RecordKey,
+  write: RequestedWrite,
   present: Version | undefined,
 ): number {
-  const { content, key, update } = write;
+  const { content, update } = write;
   const keyBytes = keyOfRecordKey(key).length;
   if (update?.kind === "increment")
     return addsNothing(write, present) ? 0 : keyBytes + String(update.delta).length;

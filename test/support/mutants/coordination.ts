@@ -40,13 +40,13 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     seeds: 10,
     checkers: ["lease-renewal"],
     file: "src/coordinator/sequencer/strong/write-batch",
-    find: "function wouldWrite(plan: ForwardPlan, live: Version | undefined): boolean {",
+    find: "function wouldWrite(plan: SequencerPlan, live: Version | undefined): boolean {",
     replace:
-      'function wouldWrite(plan: ForwardPlan, live: Version | undefined): boolean { if (plan.update?.kind === "touch" && !live) return true;',
+      'function wouldWrite(plan: SequencerPlan, live: Version | undefined): boolean { if (plan.write.update?.kind === "touch" && !live) return true;',
     also: [
       {
         file: "src/coordinator/sequencer/strong/next-version",
-        find: "export function effectivePlan(plan: ForwardPlan, live: Version | undefined): WritePlan {",
+        find: "export function effectivePlan(plan: SequencerPlan, live: Version | undefined): WritePlan {",
         replace:
           "export function effectivePlan(plan, live = { content: { value: Uint8Array.of(0) } }) {",
       },

@@ -34,20 +34,20 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     mode: "siblings",
     checkers: ["lost-siblings", "false-siblings"],
     file: "src/coordinator/sequencer/siblings/siblings-sequencer",
-    find: "let context = plan.context ?? (isBlind ? query.seen : NOTHING_SEEN);",
+    find: "let context = plan.write.context ?? (isBlind ? query.seen : NOTHING_SEEN);",
     replace: "let context = query.seen;",
   },
   "blind-write-uses-local-context": {
     breaks:
       "a blind overwrite supersedes what its sequencer stores, not what the timestamp query phase found",
     file: "src/coordinator/sequencer/siblings/siblings-sequencer",
-    find: "const before = await readLocalRecord(plan, modules);",
+    find: "const before = await readLocalRecord(plan, startBy, modules);",
     replace:
-      "const before = await readLocalRecord(plan, modules); if (isBlind) context = before?.context ?? NOTHING_SEEN;",
+      "const before = await readLocalRecord(plan, startBy, modules); if (isBlind) context = before?.context ?? NOTHING_SEEN;",
     also: [
       {
         file: "src/coordinator/sequencer/siblings/siblings-sequencer",
-        find: "context = await settle(plan, stable, modules);",
+        find: "context = await settle({ ...plan, until: startBy }, stable, modules);",
         replace: ";",
       },
     ],

@@ -54,7 +54,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/strong/write",
     find: "const decided = await forward(plan, order, modules);",
     replace:
-      'const { ifMatch, ifNoneMatch } = plan.condition ?? {}; let decided = await forward({ ...plan, action: "read" }, order, modules); const found = decided.kind === "unmet" ? viewOf(decided.record, NO_TIMESTAMP).version : undefined; const etag = found?.content === undefined ? undefined : etagOf(found); const holds = (ifMatch?.includes(etag) ?? true) && (ifNoneMatch === undefined || etag === undefined); if (decided.kind === "unmet" && holds) decided = await forward({ ...plan, condition: undefined }, order, modules);',
+      'const { ifMatch, ifNoneMatch } = plan.write.condition ?? {}; let decided = await forward({ ...plan, action: "read" }, order, modules); const found = decided.kind === "unmet" ? viewOf(decided.record, NO_TIMESTAMP).version : undefined; const etag = found?.content === undefined ? undefined : etagOf(found); const holds = (ifMatch?.includes(etag) ?? true) && (ifNoneMatch === undefined || etag === undefined); if (decided.kind === "unmet" && holds) decided = await forward({ ...plan, write: { ...plan.write, condition: undefined } }, order, modules);',
   },
   "wiped-replica-votes": {
     breaks: "a replica votes although it may have lost its promises and accepted values",

@@ -100,16 +100,16 @@ export async function settle(
     "could not read the versions that it replaces",
     modules,
   );
-  if (plan.context === undefined) return found;
+  if (plan.write.context === undefined) return found;
   // The client's context may name a version that this read did not find: a read without blocking repair can return one
   // that only one replica has. So read all N, only for the repair, and fail if one is down. If none has the version,
   // it is lost, and needs no settling.
-  if (r < n && uncoveredBy(found, contextAbove(watermark, plan.context)).size > 0) {
+  if (r < n && uncoveredBy(found, contextAbove(watermark, plan.write.context)).size > 0) {
     const failure =
       "could not find all versions of the causal context; retry, or read the key again for a new context";
     await readAndRepair({ ...plan, r: n }, failure, modules);
   }
-  return plan.context;
+  return plan.write.context;
 }
 
 /**

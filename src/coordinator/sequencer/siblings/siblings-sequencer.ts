@@ -7,6 +7,7 @@ import type { ActorId } from "../../../core/ids.ts";
 import type { ReadResponse } from "../../../core/messages/response.ts";
 import type { SequencerResponse } from "../../../core/messages/sequencer.ts";
 import { checkGrowth } from "../../../core/usage/quota.ts";
+import type { ClientWrite } from "../../../core/version/client-write.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
 import { unlistedHashOf } from "../../../core/version/write-identity.ts";
 import { recentOf } from "../../../core/version/recent-writes.ts";
@@ -142,8 +143,8 @@ export class SiblingsSequencer {
     const attempt = announcedAttempt(plan, modules.timestamps.reading(), modules);
     let query = await queryTimestamp(plan, attempt, modules, startBy);
     // A blind write has no causal context and supersedes all that the query found, if the bucket allows that.
-    const isBlind = plan.context === undefined && blindWrites === "overwrite";
-    let context = plan.context ?? (isBlind ? query.seen : NOTHING_SEEN);
+    const isBlind = plan.write.context === undefined && blindWrites === "overwrite";
+    let context = plan.write.context ?? (isBlind ? query.seen : NOTHING_SEEN);
     // `witnesses` are replicas that already know this write's id. With any, this attempt supersedes nothing.
     const stable = collectableUpTo(plan.limits, modules.highestWatermark());
     const isUnsettled =
@@ -162,12 +163,12 @@ export class SiblingsSequencer {
       const { timestamp } = known.version;
       // A blind write was free to supersede every version before its own.
       const watermark = isBlind ? timestamp : stable;
-      return { ...known, context: contextAfterRetry(plan, { record, timestamp, watermark }) };
+      return { ...known, context: contextAfterRetry(plan.write, { record, timestamp, watermark }) };
     }
     checkConnected(plan, modules);
     if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
     if (!this.#trustsActor()) await this.#renewActor(plan, startBy);
-    const { writeId } = plan.identity;
+    const { writeId } = plan.write.identity;
     const assigned = await assignTimestamp(plan, modules.timestamps, startBy);
     // `successor` permanently drops the siblings that have expired by `clock`. So take it now, when `assignTimestamp`
     // has just checked for skew: the clock may jump while the record is read.
@@ -176,7 +177,7 @@ export class SiblingsSequencer {
     const pruneUpTo = prunableUpTo(plan.limits, modules.pruningWatermark());
     const before = await readLocalRecord(plan, startBy, modules);
     // A delete adds no sibling. The limit ignores those that may have expired by any correct clock (`latest`).
-    if (plan.content !== undefined) {
+    if (plan.write.content !== undefined) {
       checkSiblings(before, { context, siblingsMax, writeId, clock: assigned.latest });
     }
     const timestamp = timestampAfter({
@@ -186,7 +187,7 @@ export class SiblingsSequencer {
     checkAbovePruned(plan, timestamp, pruneUpTo);
     const actor = this.#actorOf(plan, before, { context, clock, watermark: stable });
     const version = versionOf(plan, { timestamp, latest: assigned.latest, actor });
-    const recent = recentOf(timestamp, plan.identity);
+    const recent = recentOf(timestamp, plan.write.identity);
     const marksUpTo = prunableUpTo(plan.limits, modules.highestWatermark());
     const write = { version, context, recent, clock, watermark: marksUpTo, pruneUpTo };
     const record = successor(plan.key, before, write);
@@ -196,7 +197,7 @@ export class SiblingsSequencer {
     const acked = await replicate(plan, replicated, modules);
     this.#settled.noteStored(plan, { before, record, wasRepaired: isUnsettled });
     // Step 6. `hasRival`: another attempt has queried a replica, and may still be running.
-    if (attempt !== undefined && (mayBeRetry(plan) || query.hasRival)) {
+    if (attempt !== undefined && (mayBeRetry(plan.write) || query.hasRival)) {
       const stored = { record, timestamp, actor };
       await raiseBarrier(plan, { tag: attempt.tag, stored }, modules);
     }
@@ -218,8 +219,8 @@ export class SiblingsSequencer {
   ): ActorId {
     const { actor } = this.#modules.timestamps;
     // The next write drops a tombstone anyway, so no context needs to cover it.
-    if (plan.content === undefined) return actor;
-    const hasSentContext = plan.context !== undefined;
+    if (plan.write.content === undefined) return actor;
+    const hasSentContext = plan.write.context !== undefined;
     return actorFor(actor, before, { context, clock, watermark, hasSentContext });
   }
 
@@ -238,11 +239,11 @@ export class SiblingsSequencer {
 
   /** @throws KvError if the bucket's quota or the local disk has no space for the record */
   #checkSpace(plan: SequencerPlan, { before, record, clock }: RecordChange): void {
-    if (plan.mustNotGrow === true) checkGrowth(plan.key, { before, next: record, clock });
+    if (plan.write.mustNotGrow === true) checkGrowth(plan.key, { before, next: record, clock });
     // Fail early if the local disk would reject the record. Otherwise only other replicas would store it, and this node
     // would have to become a new actor, which adds an entry to the causal context of every key it writes.
     const { engine, refusalOf } = this.#modules;
-    const reason = refusalOf(record, engine.backlog(SEQUENCER_WRITES[plan.durability]));
+    const reason = refusalOf(record, engine.backlog(SEQUENCER_WRITES[plan.write.durability]));
     if (reason !== undefined) {
       throw notSequenced(plan, reasonText(reason));
     }
@@ -251,7 +252,7 @@ export class SiblingsSequencer {
 
 /** The context for an attempt that found its write in `record`, with this timestamp. */
 function contextAfterRetry(
-  { context = NOTHING_SEEN, content, identity: { writeId } }: SequencerPlan,
+  { context = NOTHING_SEEN, content, identity: { writeId } }: ClientWrite,
   found: Readonly<{ record: KvRecord; timestamp: HlcTimestamp; watermark: HlcTimestamp }>,
 ): CausalContext {
   const { record, timestamp, watermark } = found;

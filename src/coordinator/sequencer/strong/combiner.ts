@@ -216,9 +216,9 @@ export class Combiner {
 function isCombinable(plan: SequencerPlan): boolean {
   const { action, step } = plan;
   if (action === "repair") return false;
-  if (isOptimistic(step)) return reserveWriteOf(plan) === undefined;
+  if (isOptimistic(step)) return reserveWriteOf(plan.write) === undefined;
   if (step !== undefined) return step.kind !== "reject" && claimOf(step) !== "exclusive";
-  return plan.condition === undefined || !isIncrement(plan);
+  return plan.write.condition === undefined || !isIncrement(plan);
 }
 
 function isWrite({ action, step }: SequencerPlan): boolean {
@@ -226,5 +226,7 @@ function isWrite({ action, step }: SequencerPlan): boolean {
 }
 
 function isIncrement(plan: SequencerPlan): plan is IncrementPlan {
-  return plan.update?.kind === "increment" && plan.action === "write" && plan.step === undefined;
+  return (
+    plan.write.update?.kind === "increment" && plan.action === "write" && plan.step === undefined
+  );
 }

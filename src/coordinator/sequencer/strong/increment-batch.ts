@@ -31,11 +31,12 @@ import {
   type OperationBatch,
   type BatchModules,
 } from "./operation-batch.ts";
+import { withContent } from "./next-version.ts";
 import { lockedOutcome, type Prepared } from "./prepared.ts";
 import { expiryLeftBy } from "./replay.ts";
 
 export interface IncrementPlan extends SequencerPlan {
-  readonly update: Increment;
+  readonly write: SequencerPlan["write"] & { readonly update: Increment };
 }
 
 /** What the prepare phase found: the value, a transaction's lock (`intent`), and the window and history (see below). */
@@ -102,8 +103,8 @@ export class IncrementBatch implements OperationBatch {
     this.increments = plans;
     this.#members = plans.map((plan) => ({
       plan,
-      identity: plan.identity,
-      increment: plan.update,
+      identity: plan.write.identity,
+      increment: plan.write.update,
       unknownSince: undefined,
       outcome: undefined,
       expiresAt: undefined,
@@ -119,7 +120,7 @@ export class IncrementBatch implements OperationBatch {
     // A shortcut that avoids decoding the window: an unconditional increment within its bounds nearly always counts. If
     // it turns out to be known, the only cost is a needless proposal.
     const adds = ({ increment, plan }: BatchedIncrement): boolean =>
-      plan.condition === undefined && sumOf(value, increment).kind === "counted";
+      plan.write.condition === undefined && sumOf(value, increment).kind === "counted";
     if (lockedOutcome(register) === undefined && this.#members.some(adds)) return false;
     const counter = this.#counterIn(register, live);
     return this.#members.every((member) => {
@@ -152,7 +153,7 @@ export class IncrementBatch implements OperationBatch {
       // Only the increment that creates the counter sets its TTL, which starts no later than `latest` (clock + skew).
       version =
         version === undefined
-          ? versionOf({ ...plan, content }, { timestamp, latest: assigned.latest, actor })
+          ? versionOf(withContent(plan, content), { timestamp, latest: assigned.latest, actor })
           : { ...version, timestamp, actor, writeId: identity.writeId, content };
       counter.value = value;
       counter.window.add(identity, { timestamp, value });
@@ -184,7 +185,7 @@ export class IncrementBatch implements OperationBatch {
       if (outcome.kind === "known") this.#modules.telemetry.metrics.knownWrites.with().add();
       // Of the outcomes that remain, only a `Rejection` has no timestamp.
       if (!("timestamp" in outcome)) {
-        return { kind: "failed", error: incrementError(outcome, plan, expiresAt) };
+        return { kind: "failed", error: incrementError(outcome, plan.write, expiresAt) };
       }
       const { timestamp } = outcome;
       const isReplay = outcome.kind === "known" ? isReplayOf(member, timestamp) : undefined;
@@ -231,9 +232,9 @@ function evaluate(
   const verdict = lookUpIncrement(window, member, () => history(member.plan));
   if (verdict.kind !== "new") return verdict;
   if (locked !== undefined) return locked;
-  if (!isMet(member.plan.condition, live)) return UNMET;
+  if (!isMet(member.plan.write.condition, live)) return UNMET;
   // `mustNotGrow`: the bucket has reached its quota, so the key may not take more bytes than before the batch.
-  if (member.plan.mustNotGrow === true && !addsNothing(member.plan, live))
+  if (member.plan.write.mustNotGrow === true && !addsNothing(member.plan.write, live))
     return { kind: "bucket-full" };
   const sum = sumOf(value, member.increment);
   return sum.kind === "counted" ? { kind: "new", value: sum.value } : sum;

@@ -3,7 +3,7 @@ import { mayBeUnmarkedRetry } from "../../../core/attempts/derived-id.ts";
 import { isFull, RECENT_MS, type EarlierVerdict } from "../../../core/version/recent-writes.ts";
 import { namesVersion } from "../../../core/version/strong/condition.ts";
 import { evictedUpToOf } from "../../../core/version/strong/increment-window.ts";
-import type { ForwardPlan } from "../../forwarding/forward-plan.ts";
+import type { SequencerPlan } from "../sequencer-plan.ts";
 import type { OperationBatch } from "./operation-batch.ts";
 import type { LastProposal, ProposalModules } from "./proposal.ts";
 import {
@@ -38,7 +38,7 @@ export function localHistory(
 }
 
 function historyOfIncrements(
-  increments: readonly ForwardPlan[],
+  increments: readonly SequencerPlan[],
   { record, proposerSince }: LastProposal,
   { clock, evictedWrites, windowLimits }: LocalModules,
 ): RegisterHistory | undefined {
@@ -50,12 +50,13 @@ function historyOfIncrements(
     clock.now() - proposerSince,
     evictedWrites.incrementsKnownMs(key, agedUpTo),
   );
-  const applied = new Map<ForwardPlan, EarlierVerdict>();
+  const applied = new Map<SequencerPlan, EarlierVerdict>();
   for (const plan of increments) {
-    const write = evictedWrites.findIncrement(key, plan.identity.idHash);
+    const write = evictedWrites.findIncrement(key, plan.write.identity.idHash);
     if (write === undefined) {
-      if (mayPredatePromotion(plan, clock) || lookBackMs(plan, clock) > coveredMs) return undefined;
-      if (mayBeUnmarkedRetry(plan.identity) && RECENT_MS > coveredMs) return undefined;
+      if (mayPredatePromotion(plan, clock) || lookBackMs(plan.write, clock) > coveredMs)
+        return undefined;
+      if (mayBeUnmarkedRetry(plan.write.identity) && RECENT_MS > coveredMs) return undefined;
       continue;
     }
     if (!write.isDecided) return undefined;
@@ -65,7 +66,7 @@ function historyOfIncrements(
 }
 
 function historyOfWrites(
-  writes: readonly ForwardPlan[],
+  writes: readonly SequencerPlan[],
   { record, proposerSince }: LastProposal,
   { clock, evictedWrites, windowLimits }: LocalModules,
 ): RegisterHistory | undefined {
@@ -75,12 +76,14 @@ function historyOfWrites(
   if (key === undefined) return NOTHING_EVICTED;
   const historyBegins = clock.now() - evictedWrites.knownMs(key, record, agedUpTo);
   const coveredSince = Math.max(proposerSince, historyBegins);
-  const applied = new Map<ForwardPlan, EarlierVerdict>();
+  const applied = new Map<SequencerPlan, EarlierVerdict>();
   for (const plan of writes) {
-    const write = evictedWrites.find(key, plan.identity.idHash);
+    const write = evictedWrites.find(key, plan.write.identity.idHash);
     if (write === undefined) {
       if (mayPredatePromotion(plan, clock)) return undefined;
-      const attempt = mayBeUnmarkedRetry(plan.identity) ? { ...plan, isRetry: true } : plan;
+      const attempt = mayBeUnmarkedRetry(plan.write.identity)
+        ? { ...plan.write, isRetry: true }
+        : plan.write;
       if (earliestAttemptOf(attempt) < coveredSince && !isProvenByCondition(attempt))
         return undefined;
       continue;
@@ -92,6 +95,6 @@ function historyOfWrites(
 }
 
 /** A first attempt with `If-Match` and an ETag: if the condition holds, no other attempt has been applied. */
-function isProvenByCondition(plan: ForwardPlan): boolean {
-  return plan.isRetry !== true && namesVersion(plan.condition);
+function isProvenByCondition({ condition, isRetry }: SequencerPlan["write"]): boolean {
+  return !isRetry && namesVersion(condition);
 }

@@ -1,10 +1,10 @@
 import { KvError } from "../../../core/errors.ts";
 import { kindOfLease, renewsLease, touchKeepsLease } from "../../../core/version/strong/lease.ts";
 import type { WriteEffects } from "../../../core/version/update.ts";
-import type { Version } from "../../../core/version/version.ts";
+import type { Content, Version } from "../../../core/version/version.ts";
 import { ttlStartMsOf, type AssignedTimestamp } from "../../quorum/assign-timestamp.ts";
-import type { ForwardPlan } from "../../forwarding/forward-plan.ts";
-import type { WritePlan } from "../../quorum/replicate.ts";
+import type { SequencerPlan } from "../sequencer-plan.ts";
+import type { WritePlan } from "../../quorum/write-plan.ts";
 
 // Decides the content and the kind of lease of a `strong` key's next version, where they depend on the current one.
 //
@@ -20,33 +20,40 @@ import type { WritePlan } from "../../quorum/replicate.ts";
  *
  * @param live the key's value; undefined if it has none
  */
-export function effectivePlan(plan: ForwardPlan, live: Version | undefined): WritePlan {
+export function effectivePlan(plan: SequencerPlan, live: Version | undefined): WritePlan {
   const leaseKind = kindOfLease(live?.lease);
-  if (plan.update === undefined) {
+  if (plan.write.update === undefined) {
     const renews =
-      plan.condition !== undefined &&
+      plan.write.condition !== undefined &&
       live !== undefined &&
       renewsLease(live, {
-        value: plan.content?.value,
-        ttlSeconds: plan.ttlSeconds ?? plan.bucketTtlSeconds,
+        value: plan.write.content?.value,
+        ttlSeconds: plan.write.ttlSeconds ?? plan.bucketTtlSeconds,
       });
     return renews ? { ...plan, leasing: leaseKind } : plan;
   }
-  if (plan.update.kind === "increment" || live === undefined) {
-    throw new KvError("internal", `the proposer cannot run this ${plan.update.kind}`);
+  if (plan.write.update.kind === "increment" || live === undefined) {
+    throw new KvError("internal", `the proposer cannot run this ${plan.write.update.kind}`);
   }
-  plan.update.kind satisfies "touch";
+  plan.write.update.kind satisfies "touch";
   // A touch's TTL is its own, never the bucket's default.
   const ordinary = leaseKind === "inferred" ? leaseKind : plan.leasing;
   const leasing =
-    live.lease !== undefined && touchKeepsLease(live, plan.ttlSeconds) ? "requested" : ordinary;
-  return { ...plan, content: live.content, bucketTtlSeconds: undefined, leasing };
+    live.lease !== undefined && touchKeepsLease(live, plan.write.ttlSeconds)
+      ? "requested"
+      : ordinary;
+  return { ...withContent(plan, live.content), bucketTtlSeconds: undefined, leasing };
+}
+
+/** An update as the put of its result. */
+export function withContent(plan: WritePlan, content: Content | undefined): WritePlan {
+  return { ...plan, write: { ...plan.write, content } };
 }
 
 /** With `keepTtl`, a put inherits the expiry of the value that it replaces, and its lease, whose timers run on. */
 export function withKeptTtl(
   next: Version,
-  { keepTtl }: WritePlan,
+  { write: { keepTtl } }: WritePlan,
   live: Version | undefined,
 ): Version {
   if (keepTtl !== true || live === undefined || next.content === undefined) return next;

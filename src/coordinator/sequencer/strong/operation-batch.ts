@@ -6,7 +6,7 @@ import type { LwwRecord } from "../../../core/version/lww/lww-record.ts";
 import type { StrongRecord } from "../../../core/version/strong/strong-record.ts";
 import type { Version } from "../../../core/version/version.ts";
 import type { AssignedTimestamp, WriteModules } from "../../quorum/assign-timestamp.ts";
-import type { ForwardPlan } from "../../forwarding/forward-plan.ts";
+import type { SequencerPlan } from "../sequencer-plan.ts";
 import { writeFailure } from "../../quorum/replicate.ts";
 import type { Prepared } from "./prepared.ts";
 import type { Intents } from "../../../core/version/strong/intent-list.ts";
@@ -50,11 +50,11 @@ export interface OperationBatch {
    */
   readonly preparePurpose?: WritePurpose;
   /** The members that are added to the key's recent writes if they are applied. */
-  readonly writes?: readonly ForwardPlan[];
+  readonly writes?: readonly SequencerPlan[];
   /** How many recent writes it may add, if not one for each of `writes`: a lock looks an id up, and a commit adds it. */
   readonly addedIdsMax?: number;
   /** Like `writes`, for a counter's window. Undefined until the cluster keeps increments in the write history. */
-  readonly increments?: readonly ForwardPlan[] | undefined;
+  readonly increments?: readonly SequencerPlan[] | undefined;
   /** Set if the members only want a promised ballot for the key's next batch: their responses once there is one. */
   readonly responsesIfPrepared?: readonly SequencerResponse[] | undefined;
   /**
@@ -81,7 +81,7 @@ export interface OperationBatch {
 }
 
 export interface BatchMember {
-  readonly plan: ForwardPlan;
+  readonly plan: SequencerPlan;
   /** The lowest timestamp under which the member may have been applied; undefined if it certainly was not. */
   unknownSince: HlcTimestamp | undefined;
   /** The timestamps under which its own failed rounds have proposed it. */
@@ -115,7 +115,7 @@ export function failureOf(
   outcome: Outcome = timestamp === undefined ? "not-applied" : "unknown",
 ): SequencerResponse {
   if (outcome === "not-applied") {
-    const { writeId } = plan.identity;
+    const { writeId } = plan.write.identity;
     return { kind: "failed", error: new KvError(code, message, { ...data, writeId }) };
   }
   const { needed = plan.w, acked = 0 } = data;

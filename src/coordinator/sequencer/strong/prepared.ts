@@ -8,7 +8,7 @@ import type { Instant } from "../../../ports/clock.ts";
 import type { RegisterHistory } from "./register-history.ts";
 import { findRecent, newestListed, type KnownWrite } from "../../../core/version/recent-writes.ts";
 import { locksKey } from "../../../core/version/strong/intent.ts";
-import type { ForwardPlan } from "../../forwarding/forward-plan.ts";
+import type { SequencerPlan } from "../sequencer-plan.ts";
 import type { LockState } from "../../../core/version/strong/intent-list.ts";
 
 /**
@@ -66,9 +66,9 @@ export function nextTimestamp(
 /** An earlier attempt of the write that was applied to the register. */
 export function findEarlierAttempt(
   { registerValue, history }: Prepared,
-  plan: ForwardPlan,
+  plan: SequencerPlan,
 ): KnownWrite | undefined {
-  const listed = registerValue && findRecent(registerValue.recent, plan.identity.idHash);
+  const listed = registerValue && findRecent(registerValue.recent, plan.write.identity.idHash);
   if (listed !== undefined) return listed;
   const earlier = history(plan);
   return earlier.kind === "applied" ? earlier.write : undefined;

@@ -17,14 +17,13 @@ import { encodeStrong, type StrongRecord } from "../../../core/version/strong/st
 import type { Version } from "../../../core/version/version.ts";
 import { BUGGIFY_PAUSE_MS } from "../../../ports/buggify.ts";
 import { awakeNow, sleep, type Clock, type Instant } from "../../../ports/clock.ts";
-import type { ForwardPlan } from "../../forwarding/forward-plan.ts";
 import {
   assignTimestamp,
   type AssignedTimestamp,
   type WriteModules,
 } from "../../quorum/assign-timestamp.ts";
 import { writeFailure } from "../../quorum/replicate.ts";
-import { checkStart } from "../sequencer-plan.ts";
+import { checkStart, type SequencerPlan } from "../sequencer-plan.ts";
 import type { Phase } from "../../engine/phase.ts";
 import { Round } from "../../engine/round.ts";
 import { expiryOf, nextTimestamp, withoutCollectable, type Prepared } from "./prepared.ts";
@@ -71,7 +70,7 @@ type VoteRound = Round<VoteRequest, Vote, VoteQuorum>;
 interface PrepareRequest {
   readonly ballot: Ballot;
   /** The writes whose ids the acceptors have looked up. */
-  readonly lookedUp: readonly ForwardPlan[];
+  readonly lookedUp: readonly SequencerPlan[];
   readonly last: LastProposal | undefined;
 }
 
@@ -123,7 +122,7 @@ const ACCEPT: Phase<VoteRequest, Vote> = { name: "accept", storesVersion: true, 
  */
 export class Proposal {
   /** The parameters of one of the batch's operations, which supply the key, the replicas and the deadline. */
-  readonly #plan: ForwardPlan;
+  readonly #plan: SequencerPlan;
   readonly #modules: ProposalModules;
   readonly #batch: OperationBatch;
   /** The highest ballot that has preempted this proposal so far. */
@@ -139,7 +138,7 @@ export class Proposal {
   #proposedWith = NO_BALLOT;
 
   constructor(
-    plan: ForwardPlan,
+    plan: SequencerPlan,
     batch: OperationBatch,
     { preemptedBy, startBy }: { readonly preemptedBy: Ballot; readonly startBy: Instant },
     modules: ProposalModules,
@@ -170,7 +169,7 @@ export class Proposal {
     const lookedUp = writesToLookUp(this.#batch);
     const areIncrements = this.#batch.increments !== undefined;
     const idHashes =
-      lookedUp.length === 0 ? undefined : lookedUp.map(({ identity }) => identity.idHash);
+      lookedUp.length === 0 ? undefined : lookedUp.map(({ write }) => write.identity.idHash);
     const round = this.#roundOf({ kind: "promise", key, ballot, purpose, idHashes, areIncrements });
     if ((await engine.run(round)) !== "met") return this.#lose(round);
     const { quorum } = round;
@@ -389,14 +388,14 @@ export class Proposal {
  * The writes whose ids the acceptors look up in their write histories. A write without a send time, such as an internal
  * one, is left out: nothing says how far back a history must reach.
  */
-function writesToLookUp({ writes = [], increments }: OperationBatch): readonly ForwardPlan[] {
+function writesToLookUp({ writes = [], increments }: OperationBatch): readonly SequencerPlan[] {
   if (increments !== undefined) return increments;
   // `every` usually saves a copy of the array.
   return writes.every(hasSendTime) ? writes : writes.filter(hasSendTime);
 }
 
-function hasSendTime({ sentAfter }: ForwardPlan): boolean {
-  return sentAfter !== undefined;
+function hasSendTime({ write }: SequencerPlan): boolean {
+  return write.sentAfter !== undefined;
 }
 
 /** Whether some write id may have left the register, and so be only in the write histories. */

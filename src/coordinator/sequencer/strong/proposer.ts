@@ -6,7 +6,6 @@ import { digestOf } from "../../../core/version/record.ts";
 import { sleep, type Instant } from "../../../ports/clock.ts";
 import type { Rng } from "../../../ports/rng.ts";
 import type { SequencerPlan } from "../sequencer-plan.ts";
-import type { ForwardPlan } from "../../forwarding/forward-plan.ts";
 import { checkConnected } from "../../quorum/replicate.ts";
 import type { Prepared } from "./prepared.ts";
 import { registerRound } from "../../strong/query-register.ts";
@@ -25,8 +24,6 @@ export interface ProposerModules
   extends ProposalModules, Pick<PrePromisedModules, "unchangedSince"> {
   readonly rng: Rng;
 }
-
-type ProposerPlan = ForwardPlan & Pick<SequencerPlan, "configVersion" | "keyId">;
 
 /**
  * Updates the register, the Paxos state of one key in a `strong` bucket, with CASPaxos (Rystsov, "CASPaxos: Replicated
@@ -52,7 +49,7 @@ export class Proposer {
    * @returns a response for each operation. It rejects only because of a bug.
    */
   async propose(
-    plan: ProposerPlan,
+    plan: SequencerPlan,
     batch: OperationBatch,
     startBy: Instant,
   ): Promise<readonly SequencerResponse[]> {
@@ -111,7 +108,7 @@ export class Proposer {
    * last one and has promised nothing since. The digest consists of the accepted and the promised ballot, so a new
    * promise changes it.
    */
-  async #isStillDecided(plan: ProposerPlan, last: PrePromised, until: Instant): Promise<boolean> {
+  async #isStillDecided(plan: SequencerPlan, last: PrePromised, until: Instant): Promise<boolean> {
     const { key, preferenceList, extra, w, deadline } = plan;
     const round = registerRound({ key, preferenceList, extra, w, deadline, until });
     const end = await this.#modules.engine.run(round);

@@ -5,6 +5,7 @@ import {
 } from "../../../core/attempts/attempt.ts";
 import { acceptorsNeeded } from "../../../core/buckets/quorum-sizes.ts";
 import { NO_TIMESTAMP } from "../../../core/hlc.ts";
+import type { ClientWrite } from "../../../core/version/client-write.ts";
 import {
   isFull,
   completeAbove,
@@ -14,12 +15,12 @@ import {
 import { evictedUpToOf } from "../../../core/version/strong/increment-window.ts";
 import type { StrongRecord } from "../../../core/version/strong/strong-record.ts";
 import type { Clock } from "../../../ports/clock.ts";
-import type { ForwardPlan } from "../../forwarding/forward-plan.ts";
+import type { SequencerPlan } from "../sequencer-plan.ts";
 
 /**
  * Tells a proposer whether a write of a `strong` key was applied before, if the register does not list its write id.
  * The register lists only its last 16 writes. Each replica moves the ids that leave the list (are evicted) into its
- * write history (docs/design/017-write-ids.md). A `ForwardPlan` is one client request, as it was forwarded to the
+ * write history (docs/design/017-write-ids.md). A `SequencerPlan` is one client request, as it was forwarded to the
  * proposer.
  *
  * Invariant: `absent` means that no attempt of the write is among the register's ancestors. The proposer then applies
@@ -43,7 +44,7 @@ import type { ForwardPlan } from "../../forwarding/forward-plan.ts";
  * {@link reportedHistory} builds this function from a prepare phase. `local-history.ts` builds it for a proposal that
  * skips that phase.
  */
-export type RegisterHistory = (plan: ForwardPlan) => EarlierVerdict;
+export type RegisterHistory = (plan: SequencerPlan) => EarlierVerdict;
 
 type WallAndNow = Pick<Clock, "now" | "wallMs">;
 
@@ -53,7 +54,7 @@ export const NOTHING_EVICTED: RegisterHistory = () => ABSENT;
 
 /** What a prepare phase has asked the replicas' write histories, and what they have reported. */
 interface HistoryLookup {
-  readonly lookedUp: readonly ForwardPlan[];
+  readonly lookedUp: readonly SequencerPlan[];
   readonly areIncrements: boolean;
   /** One per promise, with its writes in the order of `lookedUp`. It may still grow, as late promises arrive. */
   readonly reports: readonly HistoryReport[];
@@ -85,7 +86,7 @@ export function reportedHistory(
     if (write !== undefined) return { kind: "applied", write };
     // An abandoned write can also be older than the list, and then looks like an evicted one.
     if (evicted.length > 0 || mayPredatePromotion(plan, clock)) return { kind: "in-doubt" };
-    const neededMs = lookBackMs(plan, clock);
+    const neededMs = lookBackMs(plan.write, clock);
     // A report is conclusive if it reaches back far enough.
     const conclusive = reports.filter(({ knownMs }) => knownMs >= neededMs);
     return conclusive.length >= acceptorsNeeded(plan) ? ABSENT : { kind: "forgotten" };
@@ -105,17 +106,18 @@ function writesEvictedBelow(register: StrongRecord | undefined): number | undefi
 }
 
 /** How long ago another attempt of the write may have been applied. */
-export function lookBackMs(plan: ForwardPlan, clock: WallAndNow): number {
-  const ms = clock.now() - earliestAttemptOf(plan);
+export function lookBackMs(write: ClientWrite, clock: WallAndNow): number {
+  const ms = clock.now() - earliestAttemptOf(write);
   // A retried increment is checked against the entire history (`RECENT_MS`), because a client's message queue may
   // redeliver it minutes later. So is one without `sentAfter`, the lower bound on when the client sent it.
   const needsAll =
-    isRetriedIncrement(plan) || (plan.update?.kind === "increment" && plan.sentAfter === undefined);
+    isRetriedIncrement(write) ||
+    (write.update?.kind === "increment" && write.sentAfter === undefined);
   return needsAll ? Math.max(ms, RECENT_MS) : ms;
 }
 
 /** An increment is marked as a retry by `update.attempt`, any other write by `isRetry`. */
-function isRetriedIncrement({ update }: ForwardPlan): boolean {
+function isRetriedIncrement({ update }: ClientWrite): boolean {
   return update?.kind === "increment" && update.attempt !== "first";
 }
 
@@ -124,10 +126,10 @@ function isRetriedIncrement({ update }: ForwardPlan): boolean {
  * one writable. A mirror sends only the latest state of a key, so the replicas here have never seen the ids that the
  * source evicted between two pulls. Only a retry has an earlier attempt.
  */
-export function mayPredatePromotion(plan: ForwardPlan, clock: WallAndNow): boolean {
+export function mayPredatePromotion(plan: SequencerPlan, clock: WallAndNow): boolean {
   const promotedAtMs = plan.mirror?.promotedAtMs;
   if (promotedAtMs === undefined) return false;
-  if (plan.isRetry !== true && !isRetriedIncrement(plan)) return false;
+  if (!plan.write.isRetry && !isRetriedIncrement(plan.write)) return false;
   // The margin allows for the offset between this node's clock and the one that dated the promotion.
-  return clock.wallMs() - lookBackMs(plan, clock) < promotedAtMs + CLOCK_MARGIN_MS;
+  return clock.wallMs() - lookBackMs(plan.write, clock) < promotedAtMs + CLOCK_MARGIN_MS;
 }

@@ -69,7 +69,7 @@ export class StepBatch implements OperationBatch {
     // as deletes, may use the disk's reserve (`reserveWriteOf`). A replica recognises a delete in an accept request,
     // but a prepare request has no record, so these writes prepare as `repair`.
     const needsSpace = members.some(
-      ({ plan, step }) => beginsWrite(step) && reserveWriteOf(plan) === undefined,
+      ({ plan, step }) => beginsWrite(step) && reserveWriteOf(plan.write) === undefined,
     );
     this.preparePurpose = needsSpace ? "client" : "repair";
     this.writes = plans.filter(({ step }) => step !== undefined && looksUpWriteId(step));
@@ -185,7 +185,7 @@ function mayBeDue(before: Prepared, { registerValue, intents }: Register): boole
 /** Also finds the write ids that earlier steps of this proposal have evicted, which no write history has yet. */
 function historyAfter({ registerValue, history }: Prepared): RegisterHistory {
   return (plan) => {
-    const listed = registerValue && findRecent(registerValue.recent, plan.identity.idHash);
+    const listed = registerValue && findRecent(registerValue.recent, plan.write.identity.idHash);
     if (listed === undefined) return history(plan);
     return { kind: "applied", write: { ...listed, isDecided: true } };
   };

@@ -28,7 +28,7 @@ import type { Version } from "../../../core/version/version.ts";
 import { writeIdHash } from "../../../core/version/write-identity.ts";
 import { versionOf, type AssignedTimestamp } from "../../quorum/assign-timestamp.ts";
 import type { SequencerPlan } from "../sequencer-plan.ts";
-import { committedVersion, withKeptTtl } from "./next-version.ts";
+import { committedVersion, withContent, withKeptTtl } from "./next-version.ts";
 import type { Applied, BatchModules } from "./operation-batch.ts";
 import { findEarlierAttempt, type Prepared } from "./prepared.ts";
 import { rejectionOf } from "../../intents/rejection.ts";
@@ -100,7 +100,10 @@ export class StepEvaluator {
     switch (step.kind) {
       case "lock":
         return step.reportsGrowth === true
-          ? { ...this.#lock(step, prepared, live), growthBytes: growthBytesOf(this.#plan, live) }
+          ? {
+              ...this.#lock(step, prepared, live),
+              growthBytes: growthBytesOf(this.#plan.key, this.#plan.write, live),
+            }
           : this.#lock(step, prepared, live);
       case "commit":
         if (intent?.kind === "ticket") return this.#redeem(step, intent, prepared, live);
@@ -125,13 +128,13 @@ export class StepEvaluator {
     // An earlier attempt, or one that cannot be ruled out, prevents the lock.
     const earlier = step.writes ? this.#lookUpWriteId(step, prepared) : undefined;
     if (earlier !== undefined && earlier !== "absent") return { earlier };
-    const rejection = rejectionOf(step.condition, this.#plan.update, live);
+    const rejection = rejectionOf(step.condition, this.#plan.write.update, live);
     if (rejection !== undefined) return { earlier, rejection };
     // `mustNotGrow`: the bucket has reached its quota.
     if (
-      this.#plan.mustNotGrow === true &&
+      this.#plan.write.mustNotGrow === true &&
       step.reportsGrowth !== true &&
-      !addsNothing(this.#plan, live)
+      !addsNothing(this.#plan.write, live)
     )
       return { error: growthError() };
     const change = (assigned: AssignedTimestamp): Applied => ({
@@ -163,8 +166,8 @@ export class StepEvaluator {
       assert(primary === undefined, "only the primary key has a ticket");
       return { kind: "ticket", id, overdueAtMs, configVersion, timestamp };
     }
-    const { key, identity } = this.#plan;
-    const entry = recentOf(timestamp, { idHash: identity.idHash, contentHash });
+    const { key, write } = this.#plan;
+    const entry = recentOf(timestamp, { idHash: write.identity.idHash, contentHash });
     const staged = writes
       ? encodeRecord(key, this.#nextVersion(prepared, live, assigned), entry)
       : undefined;
@@ -183,8 +186,7 @@ export class StepEvaluator {
   ): StepResult["earlier"] {
     const earlier = this.#earlierAttemptIn(prepared);
     if (isAnchor) return earlier;
-    const mayPass =
-      earlier === "absent" || (earlier === "forgotten" && this.#plan.isRetry !== true);
+    const mayPass = earlier === "absent" || (earlier === "forgotten" && !this.#plan.write.isRetry);
     return mayPass ? undefined : earlier;
   }
 
@@ -199,14 +201,14 @@ export class StepEvaluator {
       latest: assigned.latest,
       actor: this.#modules.timestamps.actor,
     };
-    if (plan.update?.kind !== "increment")
+    if (plan.write.update?.kind !== "increment")
       return withKeptTtl(versionOf(plan, dot, ballot), plan, live);
-    const sum = (counterOf(live?.content) ?? 0) + plan.update.delta;
+    const sum = (counterOf(live?.content) ?? 0) + plan.write.update.delta;
     const content = contentOfCounter(sum, live?.content);
     // Only the increment that creates a counter sets its TTL.
     return live === undefined
-      ? versionOf({ ...plan, content }, dot, ballot)
-      : { ...live, actor: dot.actor, writeId: plan.identity.writeId, content };
+      ? versionOf(withContent(plan, content), dot, ballot)
+      : { ...live, actor: dot.actor, writeId: plan.write.identity.writeId, content };
   }
 
   #commit(
@@ -232,7 +234,7 @@ export class StepEvaluator {
   #redeem(step: CommitStep, ticket: Ticket, prepared: Prepared, live: Version | undefined): Effect {
     const { redeems, secondaries } = step;
     const { registerValue, intents } = prepared;
-    const { identity, update } = this.#plan;
+    const { identity, update } = this.#plan.write;
     assert(redeems !== undefined && update?.kind === "increment", "a ticket is for an increment");
     if (this.#isBlocked(prepared)) return { isBlocked: true };
     // The client will be told that this attempt has failed, so no copy of this step may find the ticket later.
@@ -297,7 +299,7 @@ export class StepEvaluator {
     // Only a retry sends a `contentHash`. It encodes the rejection, so the entry is not mistaken for a commit.
     if (earlier !== "absent" || contentHash === undefined) return { earlier };
     const change = ({ timestamp }: AssignedTimestamp): Applied => {
-      const { idHash, writeId } = this.#plan.identity;
+      const { idHash, writeId } = this.#plan.write.identity;
       const { actor } = this.#modules.timestamps;
       // A key without a value gets a new tombstone, which keeps the entry from being garbage-collected.
       const kept = live ?? {

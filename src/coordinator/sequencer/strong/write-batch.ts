@@ -21,7 +21,7 @@ import { encodeStrong, type StrongRecord } from "../../../core/version/strong/st
 import type { WriteEffects } from "../../../core/version/update.ts";
 import type { Version } from "../../../core/version/version.ts";
 import { versionOf, type AssignedTimestamp } from "../../quorum/assign-timestamp.ts";
-import type { ForwardPlan } from "../../forwarding/forward-plan.ts";
+import type { SequencerPlan } from "../sequencer-plan.ts";
 import { writeFailure } from "../../quorum/replicate.ts";
 import { findEarlierAttempt, lockedOutcome, type Prepared } from "./prepared.ts";
 import { effectsOf, effectivePlan, withKeptTtl } from "./next-version.ts";
@@ -59,7 +59,7 @@ type Outcome =
  * unknown".
  */
 interface Member extends BatchMember {
-  readonly plan: ForwardPlan;
+  readonly plan: SequencerPlan;
   /** Its outcome if the latest round is decided. undefined for a read, and for an unmet write in a skipped proposal. */
   outcome: Outcome | undefined;
 }
@@ -81,15 +81,15 @@ export class WriteBatch implements OperationBatch {
    */
   purpose: WritePurpose;
   readonly preparePurpose: WritePurpose;
-  readonly writes: readonly ForwardPlan[];
+  readonly writes: readonly SequencerPlan[];
   readonly #members: readonly Member[];
   readonly #modules: BatchModules;
 
-  constructor(plans: readonly ForwardPlan[], modules: BatchModules) {
+  constructor(plans: readonly SequencerPlan[], modules: BatchModules) {
     this.writes = plans.filter(({ action }) => action === "write");
     // A prepare request does not show that a delete or a lease will follow. So those, and batches of only reads,
     // prepare as `repair`, which a nearly full disk still accepts.
-    const mayUseReserve = this.writes.every((plan) => reserveWriteOf(plan) !== undefined);
+    const mayUseReserve = this.writes.every((plan) => reserveWriteOf(plan.write) !== undefined);
     this.preparePurpose = mayUseReserve ? "repair" : "client";
     this.purpose = this.preparePurpose;
     this.#members = plans.map((plan) => ({ plan, unknownSince: undefined, outcome: undefined }));
@@ -152,8 +152,8 @@ export class WriteBatch implements OperationBatch {
         plan,
         live,
       );
-      const { idHash } = plan.identity;
-      const contentHash = (live && removalHashOf(plan)) ?? plan.identity.contentHash;
+      const { idHash } = plan.write.identity;
+      const contentHash = (live && removalHashOf(plan.write)) ?? plan.write.identity.contentHash;
       const recent = withNewestEntry(
         registerValue?.recent ?? EMPTY_BYTES,
         recentOf(timestamp, { idHash, contentHash }),
@@ -217,17 +217,17 @@ function repetitionOutcome(
 
 /** Another attempt of the same write among the members that this round has applied so far. */
 function findInBatch(
-  { identity }: ForwardPlan,
+  { write }: SequencerPlan,
   prepared: Prepared,
   registerValue: LwwRecord | undefined,
 ): KnownWrite | undefined {
   if (registerValue === undefined || registerValue === prepared.registerValue) return undefined;
-  return findRecent(registerValue.recent, identity.idHash);
+  return findRecent(registerValue.recent, write.identity.idHash);
 }
 
 function knownOutcome(member: Member, known: KnownWrite, live: Version | undefined): Outcome {
-  const { identity } = member.plan;
-  const removalHash = removalHashOf(member.plan);
+  const { identity } = member.plan.write;
+  const removalHash = removalHashOf(member.plan.write);
   if (known.contentHash !== identity.contentHash && known.contentHash !== removalHash)
     return { kind: "failed", error: reusedIdError(identity) };
   const { timestamp } = known;
@@ -261,18 +261,18 @@ function earlierRoundFailure(
   return { kind: "failed", error };
 }
 
-function wouldWrite(plan: ForwardPlan, live: Version | undefined): boolean {
-  if (plan.update?.kind === "touch" && live === undefined) return false;
-  return plan.action === "write" && isMet(plan.condition, live);
+function wouldWrite(plan: SequencerPlan, live: Version | undefined): boolean {
+  if (plan.write.update?.kind === "touch" && live === undefined) return false;
+  return plan.action === "write" && isMet(plan.write.condition, live);
 }
 
 /**
  * Fails a write if the replicas cannot rule out that another attempt of it was applied. A write with `If-Match` needs
  * no such proof: its condition holds, so the key has not changed since the client read it.
  */
-function otherAttemptFailure(plan: ForwardPlan, { history }: Prepared): Outcome | undefined {
+function otherAttemptFailure(plan: SequencerPlan, { history }: Prepared): Outcome | undefined {
   const { kind } = history(plan);
-  if (kind === "absent" || namesVersion(plan.condition)) return undefined;
+  if (kind === "absent" || namesVersion(plan.write.condition)) return undefined;
   const detail =
     "the key's replicas cannot tell whether another attempt of this write was applied, so this one was not; read the key to find out";
   // `in-doubt`: a replica has stored the id, but perhaps in an abandoned proposal. Otherwise the write histories do not
@@ -288,8 +288,8 @@ function otherAttemptFailure(plan: ForwardPlan, { history }: Prepared): Outcome 
  * A bucket that has reached its quota accepts only writes that do not enlarge their key (`mustNotGrow`). The
  * coordinator has checked that, but the key may have changed since.
  */
-function quotaFailure(plan: ForwardPlan, live: Version | undefined): Outcome | undefined {
-  if (plan.mustNotGrow !== true || addsNothing(plan, live)) return undefined;
+function quotaFailure(plan: SequencerPlan, live: Version | undefined): Outcome | undefined {
+  if (plan.write.mustNotGrow !== true || addsNothing(plan.write, live)) return undefined;
   return { kind: "failed", error: growthError() };
 }
 

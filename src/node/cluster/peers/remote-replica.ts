@@ -204,9 +204,10 @@ export class RemoteReplica implements PeerHandler, Sequencer {
    * computed here would omit the time that the request then waits in the network.
    */
   #onPeerClock(request: SequencerRequest): SequencerRequest {
-    if (request.sentAfter === undefined) return request;
-    const sentAfter = this.#modules.membership.toPeerClock(this.#node, request.sentAfter);
-    return { ...request, sentAfter };
+    const { write } = request;
+    if (write.sentAfter === undefined) return request;
+    const sentAfter = this.#modules.membership.toPeerClock(this.#node, write.sentAfter);
+    return { ...request, write: { ...write, sentAfter } };
   }
 
   /**

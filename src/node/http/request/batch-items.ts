@@ -27,6 +27,10 @@ import {
   type KeyOperation,
 } from "../../../core/key-operations.ts";
 import type { Update } from "../../../core/version/update.ts";
+import type { WriteFields } from "../../../core/version/client-write.ts";
+
+/** A write names all of its fields, so that none is forgotten here. */
+type ParsedItem = BatchItem & ({ readonly kind: "read" } | WriteFields);
 
 // Parses the JSON body of `POST /v1/batch`. An operation's options are turned into the query string of the equivalent
 // single request and parsed as that, so that both have the same rules and errors.
@@ -133,7 +137,7 @@ export class BatchItemParser {
   }
 
   /** @throws KvError the error that the single request would get */
-  parse(operation: unknown, position: number): BatchItem {
+  parse(operation: unknown, position: number): ParsedItem {
     if (!isObject(operation)) {
       throw new KvError("request-invalid", "an operation must be a JSON object");
     }
@@ -169,6 +173,7 @@ export class BatchItemParser {
       keepTtl: parameters.keepTtl,
       isPermanent: op === "put" && parameters.removesTtl ? true : undefined,
       expiresBy: parameters.expiresBy,
+      mustNotGrow: undefined,
       writeId: writeId === undefined ? undefined : parseWriteId(writeId),
       attempt: attempt ?? 1,
       sentAfter: this.#sentAfter,

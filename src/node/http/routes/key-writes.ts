@@ -1,4 +1,5 @@
 import { KvError } from "../../../core/errors.ts";
+import type { WriteFields } from "../../../core/version/client-write.ts";
 import { labelOfWrite } from "../../../core/key-operations.ts";
 import { isLabelled } from "../../../core/version/strong/lease-label.ts";
 import type { WriteRequest, WriteResult } from "../../../ports/operations.ts";
@@ -191,7 +192,7 @@ function writeRequestOf(
   exchange: Exchange,
   { bucket, key }: KeyTarget,
   parameters: Parameters,
-): ParsedWrite {
+): ParsedWrite & WriteFields {
   const { request, requestId, traceparent, span, user } = exchange;
   const { w, timeoutMs, durability, restoreStart, wait, lease } = parameters;
   const { ttlSeconds, keepTtl, expiresBy } = parameters;
@@ -204,13 +205,16 @@ function writeRequestOf(
     bucket,
     key,
     content: undefined,
+    update: undefined,
     w,
     timeoutMs,
     durability,
     restoreStart,
     ttlSeconds,
     keepTtl,
+    isPermanent: undefined,
     expiresBy,
+    mustNotGrow: undefined,
     writeId: writeIdOf(request),
     attempt: attemptOf(request),
     // The earliest time at which the client may have sent the request, and whether its arrival shows signs of a delay.

@@ -4,14 +4,13 @@ import { expect, test } from "vitest";
 import { Deadline } from "../../../../src/coordinator/engine/deadline.ts";
 import { Engine } from "../../../../src/coordinator/engine/engine.ts";
 import { replicate } from "../../../../src/coordinator/quorum/replicate.ts";
-import { NO_LIMITS } from "../../../../src/core/buckets/timestamp-limits.ts";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseActorId, parseNodeId, parseWriteId, type NodeId } from "../../../../src/core/ids.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import { recentOf } from "../../../../src/core/version/recent-writes.ts";
-import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
+import { clientWriteOf, PLAIN_ATTEMPT } from "../../../../src/core/version/client-write.ts";
 import { NEVER } from "../../../../src/ports/buggify.ts";
 import type { PeerHandler } from "../../../../src/ports/peer-handler.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
@@ -28,7 +27,8 @@ test("the replica that creates a version stores it locally first, so it has a co
   const clock = new VirtualTime({ drain }).clock();
   const key = storageKeyOf("k");
   const content = { value: utf8("v"), contentType: undefined, contentEncoding: undefined };
-  const identity = writeIdentity({ writeId: parseWriteId("w"), content, ttlSeconds: undefined });
+  const write = clientWriteOf(parseWriteId("w"), { content }, PLAIN_ATTEMPT);
+  const { identity } = write;
   const timestamp = timestampOfMs(1_700_000_000_000);
   const actor = parseActorId("7".repeat(24));
   const version = { timestamp, actor, writeId: identity.writeId, content, expiresAt: undefined };
@@ -45,16 +45,11 @@ test("the replica that creates a version stores it locally first, so it has a co
   const written = replicate(
     {
       key,
-      content,
-      identity,
-      ttlSeconds: undefined,
+      write,
       attempt: 1,
-      durability: "sync",
       // The local replica is listed last, after two peers whose requests fail immediately.
       preferenceList: IDS.toReversed(),
       extra: 0,
-      limits: NO_LIMITS,
-      r: 2,
       w: 3,
       deadline: new Deadline(clock, 1_000),
     },

@@ -11,7 +11,7 @@ import {
   type SequencerRequest,
 } from "../../../../src/core/messages/sequencer.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
-import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
+import { clientWriteOf, PLAIN_ATTEMPT } from "../../../../src/core/version/client-write.ts";
 import { requestPeer, type PeerRequestModules } from "../../../../src/node/cluster/request-peer.ts";
 import { Node } from "../../../../src/node/wiring/node.ts";
 import type { Program } from "../../../../src/simulation/machine.ts";
@@ -21,17 +21,8 @@ const KEY = recordKey(DEFAULT_BUCKET, parseKey(utf8("k")));
 const TIMEOUT_MS = 1_000;
 
 function repairRequest(w: number): SequencerRequest {
-  const noValue = { content: undefined, ttlSeconds: undefined };
-  return {
-    action: "repair",
-    key: KEY,
-    identity: writeIdentity({ writeId: parseWriteId("repair"), ...noValue }),
-    ...noValue,
-    durability: "sync",
-    w,
-    context: undefined,
-    condition: undefined,
-  };
+  const write = clientWriteOf(parseWriteId("repair"), {}, PLAIN_ATTEMPT);
+  return { action: "repair", key: KEY, write, w };
 }
 
 /** Opens three replicas of a strong key. `repair` sends n1 a request from n3 with the given W. */

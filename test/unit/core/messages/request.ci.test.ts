@@ -18,7 +18,7 @@ import { INCREMENT_WINDOW_BYTES_MAX } from "../../../../src/core/version/strong/
 import { RECENT_ENTRY_BYTES, RECENT_MAX } from "../../../../src/core/version/recent-writes.ts";
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import type { Version } from "../../../../src/core/version/version.ts";
-import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
+import { NO_WRITE } from "../../../../src/core/messages/transaction-step.ts";
 import { bitsOf, bytes, withBitFlipped } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 import {
@@ -54,18 +54,8 @@ describe("peer requests", () => {
   ] as const)(
     "for a %s in a strong bucket carry the dummy condition %s, as the previous release expects",
     (action, expected) => {
-      const noValue = { content: undefined, ttlSeconds: undefined };
-      const identity = writeIdentity({ ...noValue, writeId: parseWriteId("w") });
       const key = recordKey(parseBucketName("b"), parseKey(utf8("k")));
-      const fields = {
-        ...noValue,
-        key,
-        identity,
-        durability: "sync",
-        w: 2,
-        context: undefined,
-      } as const;
-      const forward = { ...fields, action, condition: undefined };
+      const forward = { action, key, write: NO_WRITE, w: 2 };
       expect(latin1Text(encoded((writer) => encodeSequencerRequest(writer, forward)))).toContain(
         expected,
       );

@@ -15,7 +15,7 @@ import {
 import { readStep, writeStep } from "../../../../src/core/messages/step-codec.ts";
 import {
   actionOfStep,
-  NO_WRITE_IDENTITY,
+  NO_WRITE,
   REJECTION_REASONS,
   type Step,
   type StepResult,
@@ -90,18 +90,7 @@ const results: fc.Arbitrary<StepResult> = fc.record({
 });
 
 function requestOf(step: Step): SequencerRequest {
-  return {
-    action: actionOfStep(step),
-    key: KEY,
-    identity: NO_WRITE_IDENTITY,
-    content: undefined,
-    ttlSeconds: undefined,
-    durability: "sync",
-    w: 0,
-    context: undefined,
-    condition: undefined,
-    step,
-  };
+  return { action: actionOfStep(step), key: KEY, write: NO_WRITE, w: 0, step };
 }
 
 function requestBytes(request: SequencerRequest): Uint8Array {

@@ -18,7 +18,8 @@ import { encodeRequest, type PeerRequest } from "../../../../src/core/messages/r
 import { partitionOfRecordKey, recordKey } from "../../../../src/core/record-key.ts";
 import type { KvRecord } from "../../../../src/core/version/record.ts";
 import type { Update } from "../../../../src/core/version/update.ts";
-import { writeIdentity, type WriteIdHash } from "../../../../src/core/version/write-identity.ts";
+import { clientWriteOf, type WriteFields } from "../../../../src/core/version/client-write.ts";
+import type { WriteIdHash } from "../../../../src/core/version/write-identity.ts";
 import {
   bucketName,
   key,
@@ -144,6 +145,7 @@ const keyLookup: fc.Arbitrary<PeerRequest & { kind: "list" }> = fc
     const list = { range, partitions: [...partitions].toSorted((a, b) => a - b), ...fields };
     return { kind: "list", list };
   });
+const flagOrAbsent = fc.constantFrom(true, undefined);
 const forward: fc.Arbitrary<PeerRequest & { kind: "forward" }> = fc
   .record({
     key: recordKeys,
@@ -155,11 +157,14 @@ const forward: fc.Arbitrary<PeerRequest & { kind: "forward" }> = fc
       version.map(({ actor, timestamp }) => new Map([[actor, timestamp]])),
       { nil: undefined },
     ),
-    more: fc.constantFrom(
-      {},
-      { mustNotGrow: true },
+    keepTtl: flagOrAbsent,
+    isPermanent: flagOrAbsent,
+    expiresBy: fc.option(fc.maxSafeNat(), { nil: undefined }),
+    mustNotGrow: flagOrAbsent,
+    sent: fc.constantFrom(
+      { sentAfter: undefined, isRetry: false },
       { sentAfter: -5, isRetry: false },
-      { sentAfter: 7, isRetry: true, mustNotGrow: true },
+      { sentAfter: 7, isRetry: true },
     ),
     asked: fc.constantFrom(
       { action: "read", condition: undefined } as const,
@@ -174,17 +179,17 @@ const forward: fc.Arbitrary<PeerRequest & { kind: "forward" }> = fc
       { kind: "increment", delta: -3, min: -9, attempt: "retry" },
     ),
   })
-  .map(({ of: { writeId, content }, asked: fields, update, more, ...others }) => {
-    const { ttlSeconds } = others;
-    const rest = {
+  .map(({ key: at, of: { writeId, content }, asked, sent, w, durability, context, ...others }) => {
+    // A new field does not compile until it is generated here, and then fails the round trip until it is encoded.
+    const fields: WriteFields = {
       ...others,
-      ...fields,
-      ...more,
-      update: content === undefined ? update : undefined,
-      ttlSeconds: ttlSeconds !== undefined ? ttlSeconds / 1_000 : ttlSeconds,
+      content,
+      update: content === undefined ? others.update : undefined,
+      ttlSeconds: others.ttlSeconds && others.ttlSeconds / 1_000,
     };
-    const identity = writeIdentity({ writeId, content, ...rest });
-    return { kind: "forward", forward: { ...rest, identity, content } };
+    const { action, condition } = asked;
+    const whole = clientWriteOf(writeId, fields, { ...sent, durability, context, condition });
+    return { kind: "forward", forward: { action, key: at, write: whole, w } };
   });
 const forwardMany: fc.Arbitrary<PeerRequest> = fc
   .tuple(
@@ -352,7 +357,9 @@ export function plain({ envelope: header, request }: Message): unknown {
     case "timestamp":
       return [header, request.kind, hex(request.key), request.idHash];
     case "forward": {
-      const { key, content, context, ...rest } = request.forward;
+      const { key, write: sent, ...others } = request.forward;
+      const { content, context, ...fields } = sent;
+      const rest = { ...others, ...fields };
       const value = content && hex(content.value);
       return [
         header,

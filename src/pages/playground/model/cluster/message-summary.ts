@@ -60,10 +60,8 @@ function requestSummaryOf(request: PeerRequest): MessageSummary | undefined {
       return { kind: "brings", values: valuesOf(record.versions) };
     }
     case "forward": {
-      const { content, action } = request.forward;
-      return action === "write"
-        ? { kind: "brings", values: valuesOf([{ content }]) }
-        : { kind: "asks" };
+      const { action, write } = request.forward;
+      return action === "write" ? { kind: "brings", values: valuesOf([write]) } : { kind: "asks" };
     }
     case "scan":
       return request.scan.partition === PARTITION ? { kind: "asks" } : undefined;

@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 import { Deadline } from "../../../../../src/coordinator/engine/deadline.ts";
-import type { ForwardPlan } from "../../../../../src/coordinator/forwarding/forward-plan.ts";
+import type { SequencerPlan } from "../../../../../src/coordinator/sequencer/sequencer-plan.ts";
 import { Engine } from "../../../../../src/coordinator/engine/engine.ts";
 import {
   Proposer,
@@ -14,6 +14,7 @@ import { NO_LIMITS } from "../../../../../src/core/buckets/timestamp-limits.ts";
 import type { SequencerResponse } from "../../../../../src/core/messages/sequencer.ts";
 import type { Failure, OnResponse } from "../../../../../src/core/response.ts";
 import { DEFAULT_BUCKET } from "../../../../../src/core/buckets/bucket.ts";
+import { newBucket } from "../../../../../src/core/buckets/bucket-properties.ts";
 import { EMPTY_BYTES, utf8 } from "../../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../../src/core/errors.ts";
 import {
@@ -46,6 +47,7 @@ import {
   type StrongRecord,
 } from "../../../../../src/core/version/strong/strong-record.ts";
 import { accept, promise } from "../../../../../src/core/version/strong/strong.ts";
+import { clientWriteOf, PLAIN_ATTEMPT } from "../../../../../src/core/version/client-write.ts";
 import { writeIdentity } from "../../../../../src/core/version/write-identity.ts";
 import { NEVER } from "../../../../../src/ports/buggify.ts";
 import type { Clock } from "../../../../../src/ports/clock.ts";
@@ -231,27 +233,24 @@ class ProposerFixture implements Replicas {
 
   async put(id: string, condition?: Condition): Promise<SequencerResponse> {
     const content = { value: utf8(id), contentType: undefined, contentEncoding: undefined };
-    const identity = writeIdentity({ writeId: parseWriteId(id), content, ttlSeconds: undefined });
     const deadline = new Deadline(this.#clock, TIMEOUT_MS);
-    const { configVersion } = this;
-    const plan: ForwardPlan & { configVersion: number; keyId: string } = {
-      configVersion,
-      action: "write",
+    const plan: SequencerPlan = {
       key: KEY,
-      content,
-      identity,
-      ttlSeconds: undefined,
+      write: clientWriteOf(parseWriteId(id), { content }, { ...PLAIN_ATTEMPT, condition }),
       attempt: 1,
-      durability: "sync",
       preferenceList: IDS,
       extra: 0,
-      limits: NO_LIMITS,
-      keyId: "k",
-      r: 2,
       w: 2,
       deadline,
-      context: undefined,
-      condition,
+      bucketTtlSeconds: undefined,
+      leasing: undefined,
+      r: 2,
+      limits: NO_LIMITS,
+      action: "write",
+      keyId: "k",
+      properties: newBucket({ mode: "strong" }, IDS.length),
+      mirror: undefined,
+      configVersion: this.configVersion,
     };
     const batch = new WriteBatch([plan], this.#modules);
     const [response] = await this.time.settled(

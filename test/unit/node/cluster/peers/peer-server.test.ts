@@ -38,7 +38,8 @@ import { VirtualTime } from "../../../../../src/simulation/adapters/virtual-cloc
 import { drain } from "../../../../support/virtual/virtual-cluster.ts";
 import { newerFormatRecord } from "../../../../support/fakes/newer-version.ts";
 import { storageKeyOf, writeOf } from "../../support.ts";
-import { writeIdentity, type WriteIdHash } from "../../../../../src/core/version/write-identity.ts";
+import { clientWriteOf, PLAIN_ATTEMPT } from "../../../../../src/core/version/client-write.ts";
+import type { WriteIdHash } from "../../../../../src/core/version/write-identity.ts";
 import { replicaHandlers } from "../../../../../src/node/cluster/peers/replica-handlers.ts";
 
 const CONFIG = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
@@ -148,7 +149,12 @@ function setUp(replica: Partial<PeerHandler & Sequencer> = {}) {
     sequencer: {
       turn: (request, deadline) => calls.push(["turn", request.key, deadline, request.writeId]),
       sequenceMany(requests, deadline, onResponse) {
-        calls.push(["forward-many", requests[0]?.key, deadline, requests[0]?.identity.writeId]);
+        calls.push([
+          "forward-many",
+          requests[0]?.key,
+          deadline,
+          requests[0]?.write.identity.writeId,
+        ]);
         gather(
           requests,
           (request, onKey) => replica.sequence?.(request, deadline, onKey),
@@ -157,7 +163,7 @@ function setUp(replica: Partial<PeerHandler & Sequencer> = {}) {
       },
       sequenceStreamed: () => undefined,
       sequence(request, deadline, onResponse) {
-        calls.push(["forward", request.key, deadline, request.identity.writeId]);
+        calls.push(["forward", request.key, deadline, request.write.identity.writeId]);
         replica.sequence?.(request, deadline, onResponse);
       },
     },
@@ -252,14 +258,10 @@ const WRITTEN = {
   ttlSeconds: undefined,
 };
 const SEQUENCER_REQUEST: SequencerRequest = {
-  ...WRITTEN,
   action: "write",
   key: KEY,
-  identity: writeIdentity({ ...WRITTEN, writeId: parseWriteId("write-1") }),
-  durability: "sync",
+  write: clientWriteOf(parseWriteId("write-1"), WRITTEN, PLAIN_ATTEMPT),
   w: 2,
-  context: undefined,
-  condition: undefined,
 };
 const BALLOT = ballotOf({
   timestamp: timestampOfMs(5),
