@@ -2,7 +2,7 @@ import { readsNeeded, writesNeeded } from "../core/buckets/quorum-sizes.ts";
 import { explain } from "../core/explain/explanation.ts";
 import type { ReadResponse } from "../core/messages/response.ts";
 import type { ExplainResult } from "../ports/operations.ts";
-import type { Deadline } from "./engine/deadline.ts";
+import type { OperationContext } from "./engine/operation-context.ts";
 import type { RecordKey } from "../core/record-key.ts";
 import type { Phase } from "./engine/phase.ts";
 import { Round } from "./engine/round.ts";
@@ -25,14 +25,14 @@ const EXPLAIN: Phase<RecordKey, ReadResponse> = {
  */
 export async function explainKey(
   target: AdmittedTarget,
-  deadline: Deadline,
+  opContext: OperationContext,
   modules: ProtocolModules,
 ): Promise<ExplainResult> {
   const { key, preferenceList, replicas } = target;
   const sizes = { n: preferenceList.length, r: readsNeeded(replicas), w: writesNeeded(replicas) };
   const properties = { ...target.properties, ...sizes };
   const responses = new AllResponses<ReadResponse>(preferenceList);
-  const options = { item: key, replicas: preferenceList, quorum: responses, deadline };
+  const options = { item: key, replicas: preferenceList, quorum: responses, opContext };
   await modules.engine.run(new Round({ phase: EXPLAIN, sharedKey: undefined, ...options }));
   const clock = modules.timestamps.reading();
   return { ...explain({ key, properties, clock, responses: responses.all() }), clock };

@@ -38,8 +38,8 @@ export function readKey(request: ReadRequest, modules: KeyRequestModules): Promi
   const route = (config: ClusterConfig): KeyRoute => routeOf(request, "r", config);
   return modules.admission.run(
     { op: "read", access: "read", request, timeoutMs, route },
-    async ({ mode, keys: [{ target }], quorum: r }, deadline) => {
-      const result = await PROTOCOLS[mode].read({ request, target, r, deadline }, modules);
+    async ({ mode, keys: [{ target }], quorum: r }, opContext) => {
+      const result = await PROTOCOLS[mode].read({ request, target, r, opContext }, modules);
       measureRead(mode, result, modules.telemetry.metrics);
       return result;
     },
@@ -68,9 +68,9 @@ export function writeWithinBudgets(
   const route = (config: ClusterConfig): KeyRoute => routeOf(request, "w", config);
   return modules.admission.run(
     { op: labelOfWrite(content, update), access: "write", request, attempt, timeoutMs, route },
-    ({ mode, keys: [{ target }], quorum: w }, deadline) => {
+    ({ mode, keys: [{ target }], quorum: w }, opContext) => {
       measureWrite(attempt, content, modules.telemetry.metrics);
-      return PROTOCOLS[mode].write({ request, target, w, deadline }, modules);
+      return PROTOCOLS[mode].write({ request, target, w, opContext }, modules);
     },
   );
 }
@@ -107,7 +107,7 @@ export function explain(
   });
   return modules.admission.run(
     { op: "explain", access: "read", request, timeoutMs: request.timeoutMs, route },
-    ({ keys: [{ target }] }, deadline) => explainKey(target, deadline, modules),
+    ({ keys: [{ target }] }, opContext) => explainKey(target, opContext, modules),
   );
 }
 

@@ -5,7 +5,7 @@ import type { KvRecord } from "../core/version/record.ts";
 import { clientWriteOf, type ClientWrite } from "../core/version/client-write.ts";
 import type { ReadRequest, ReadResult, WriteRequest, WriteResult } from "../ports/operations.ts";
 import type { AdmittedTarget } from "./admission/operation.ts";
-import type { Deadline } from "./engine/deadline.ts";
+import type { OperationContext } from "./engine/operation-context.ts";
 import type { ForwardPlan } from "./forwarding/forward-plan.ts";
 import type { RestoreModules } from "./lww/restore-write.ts";
 import type { WriteModules } from "./quorum/assign-timestamp.ts";
@@ -39,7 +39,7 @@ export interface ReadOperation {
   readonly request: Omit<ReadRequest, "timeoutMs">;
   readonly target: AdmittedTarget;
   readonly r: number;
-  readonly deadline: Deadline;
+  readonly opContext: OperationContext;
   /** Fail with `LargeRecord` rather than fetch one. That bounds the memory of a batch. */
   readonly smallOnly?: boolean | undefined;
 }
@@ -48,7 +48,7 @@ export interface WriteOperation {
   readonly request: Omit<WriteRequest, "timeoutMs">;
   readonly target: AdmittedTarget;
   readonly w: number;
-  readonly deadline: Deadline;
+  readonly opContext: OperationContext;
 }
 
 export interface ProtocolModules extends ReadModules, WriteModules, StepModules, RestoreModules {
@@ -76,7 +76,7 @@ export function writeOf(
 }
 
 export function forwardPlanOf(
-  { request, target: { key, preferenceList, extra }, w, deadline }: WriteOperation,
+  { request, target: { key, preferenceList, extra }, w, opContext }: WriteOperation,
   write: ClientWrite,
   { mode, action }: Pick<ForwardPlan, "action" | "mode">,
 ): ForwardPlan {
@@ -90,7 +90,7 @@ export function forwardPlanOf(
     preferenceList,
     extra,
     w,
-    deadline,
+    opContext,
     action,
     step,
     mode,

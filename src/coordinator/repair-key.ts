@@ -3,7 +3,7 @@ import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../core
 import type { KvRecord } from "../core/version/record.ts";
 import type { Instant } from "../ports/clock.ts";
 import type { Admission, AdmissionModules } from "./admission/admission.ts";
-import { Deadline } from "./engine/deadline.ts";
+import { OperationContext } from "./engine/operation-context.ts";
 import type { ProtocolModules } from "./protocol.ts";
 import { PROTOCOLS } from "./protocols.ts";
 import { propertiesOf } from "./target.ts";
@@ -39,14 +39,17 @@ export async function repairKey(
   // N may have been lowered since the caller counted.
   const r = Math.min(set.n, Math.max(1, withoutExtra(replicas, set)));
   const timeoutMs = admission.timeoutMs(undefined);
-  const deadline = new Deadline(clock, Math.min(timeoutMs, until - clock.now()), timeoutMs);
+  const opContext = new OperationContext(
+    clock,
+    Math.min(timeoutMs, until - clock.now()),
+    timeoutMs,
+  );
   // Makes a rebalance wait for this repair, as for a client's operation.
   const cohort = running.begin();
   try {
-    const plan = { key, preferenceList, extra, r, w: Math.min(w, wMax), deadline };
+    const plan = { key, preferenceList, extra, r, w: Math.min(w, wMax), opContext };
     return await PROTOCOLS[mode].repair(plan, modules);
   } finally {
     running.end(cohort);
-    deadline.cancel();
   }
 }

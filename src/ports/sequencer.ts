@@ -10,11 +10,13 @@ import type { Span } from "./tracing.ts";
  * possibly before it returns.
  */
 export interface Sequencer {
+  /** @param batch the same object for the writes of one client's batch. Only a local sequencer uses it. */
   sequence(
     request: SequencerRequest,
     deadline: Instant,
     onResponse: OnResponse<SequencerResponse>,
     span?: Span,
+    batch?: object,
   ): void;
   /** Runs 1 to `BATCH_ITEMS_MAX` writes. It responds before the deadline, with `unknown` for those that are unfinished. */
   sequenceMany(

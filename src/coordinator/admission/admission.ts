@@ -1,6 +1,6 @@
 import { forAttempt } from "../../core/in-doubt.ts";
 import type { Instant } from "../../ports/clock.ts";
-import { Deadline } from "../engine/deadline.ts";
+import { OperationContext } from "../engine/operation-context.ts";
 import { BatchPacer } from "./batch-pacer.ts";
 import { checkLease, routeOrWait, type GuardModules } from "./config-guard.ts";
 import {
@@ -53,14 +53,14 @@ export class Admission {
    */
   async run<R extends Route, T>(
     operation: Operation<R>,
-    work: (route: AdmittedRoute<R>, deadline: Deadline) => Promise<T>,
+    work: (route: AdmittedRoute<R>, opContext: OperationContext) => Promise<T>,
   ): Promise<T> {
     const modules = this.#modules;
     const { request } = operation;
     const isWrite = operation.access === "write";
     const begun = modules.clock.now();
     let inflight: InflightOperation | undefined;
-    let deadline: Deadline | undefined;
+    let opContext: OperationContext | undefined;
     try {
       // 1. Confirm the cluster configuration, and pick the replicas.
       let route;
@@ -82,28 +82,28 @@ export class Admission {
 
       // 4. Count the operation as in flight. From here on, a failure is also logged.
       inflight = this.#inflight.begin(operation, route, begun);
-      deadline = this.#deadlineFor(inflight);
+      opContext = this.#contextOf(inflight);
       if (request.user !== undefined) this.pacer.noteOperation(request.user, begun);
       // `explain` is a diagnostic, so it must also work while the clock is unsafe.
       if (operation.op !== "explain") modules.checkClock();
       if (isWrite) checkNotDelayed(route.keys, modules);
 
       // 5. Run the rounds against the replicas.
-      const result = await work(route as unknown as AdmittedRoute<R>, deadline);
+      const result = await work(route as unknown as AdmittedRoute<R>, opContext);
 
       // 6. Recheck the configuration. A write that fails here has reached its replicas, so its outcome is unknown.
       const outcome = isWrite ? "unknown" : "not-applied";
       const { version } = inflight.cohort;
       const leaseWait = mustRecheckLease(inflight)
-        ? checkLease({ version, outcome, until: deadline.endsAt }, modules)
+        ? checkLease({ version, outcome, until: opContext.deadline.endsAt }, modules)
         : undefined;
       if (leaseWait !== undefined) await leaseWait;
       modules.running.checkNotOvertaken(inflight.cohort, outcome);
-      this.#inflight.end(inflight, deadline, undefined);
+      this.#inflight.end(inflight, opContext, undefined);
       return result;
     } catch (cause) {
       const error = forAttempt(cause, operation.attempt);
-      if (inflight && deadline) this.#inflight.end(inflight, deadline, error);
+      if (inflight && opContext) this.#inflight.end(inflight, opContext, error);
       throw error;
     }
   }
@@ -151,7 +151,7 @@ export class Admission {
     });
   }
 
-  #deadlineFor({ operation, route, begun }: InflightOperation): Deadline {
+  #contextOf({ operation, route, begun }: InflightOperation): OperationContext {
     const { op, group, request } = operation;
     const { clock } = this.#modules;
     const span = request.span?.child(`coordinate ${op}`, {
@@ -164,7 +164,12 @@ export class Admission {
     // The operation times out after its timeout. A quorum that is met later, up to `requestTimeoutMaxMs`, still counts,
     // because a stalled process is late in reading responses that arrived in time.
     const timeoutMs = this.timeoutMs(operation.timeoutMs) - spentMs;
-    return new Deadline(clock, timeoutMs, this.#options.requestTimeoutMaxMs - spentMs, span);
+    return new OperationContext(
+      clock,
+      timeoutMs,
+      this.#options.requestTimeoutMaxMs - spentMs,
+      span,
+    );
   }
 }
 

@@ -2,7 +2,7 @@ import { KvError } from "../../core/errors.ts";
 import { TenantShares } from "../../core/limits/tenant-shares.ts";
 import type { ClusterModules } from "../../ports/base-modules.ts";
 import type { Instant } from "../../ports/clock.ts";
-import type { Deadline } from "../engine/deadline.ts";
+import type { OperationContext } from "../engine/operation-context.ts";
 import { OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
 import type { AdmissionRequest } from "./config-guard.ts";
 import {
@@ -82,7 +82,7 @@ export class InflightOperations {
   }
 
   /** Releases what {@link begin} took, and records the result in the span, the metrics and the log. */
-  end(inflight: InflightOperation, deadline: Deadline, failure: unknown): void {
+  end(inflight: InflightOperation, opContext: OperationContext, failure: unknown): void {
     const { operation, route, begun, weight, cohort, slot } = inflight;
     const { op, group, request } = operation;
     const { mode } = route;
@@ -90,9 +90,8 @@ export class InflightOperations {
     const { metrics } = telemetry;
     running.end(cohort);
     slot?.[Symbol.dispose]();
-    deadline.cancel();
     const error = failure ?? group?.errors[0];
-    deadline.span?.end(error === undefined ? undefined : resultOf(error));
+    opContext.span?.end(error === undefined ? undefined : resultOf(error));
     // Not `weight`: `releaseKey` has already subtracted the keys that continue on their own.
     const count = group?.count ?? 1;
     this.#count -= count;
@@ -105,7 +104,7 @@ export class InflightOperations {
       durations.observe(durationMs / 1_000);
     }
     const key = group === undefined && op !== "transaction" ? route.keys[0]?.target.key : undefined;
-    this.#log.ended({ op, mode, key, keys: group?.count, request, durationMs, deadline, error });
+    this.#log.ended({ op, mode, key, keys: group?.count, request, durationMs, opContext, error });
     this.#report();
   }
 

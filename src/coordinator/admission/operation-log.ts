@@ -8,7 +8,7 @@ import type { BaseModules } from "../../ports/base-modules.ts";
 import type { Traced } from "../../ports/operations.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { LogFields } from "../../ports/telemetry.ts";
-import type { Deadline } from "../engine/deadline.ts";
+import type { OperationContext } from "../engine/operation-context.ts";
 import type { OperationLabel } from "../../core/key-operations.ts";
 
 const LINES_PER_SECOND = 10;
@@ -36,8 +36,8 @@ interface EndedOperation {
   readonly keys?: number | undefined;
   readonly request: Traced & { readonly bucket: BucketName };
   readonly durationMs: number;
-  /** Also has the operation's trace span, and its phases: the timing of each round of requests to replicas. */
-  readonly deadline: Deadline;
+  /** Has the operation's trace span, and its phases: the timing of each round of requests to replicas. */
+  readonly opContext: OperationContext;
   /** undefined: it succeeded. */
   readonly error: unknown;
 }
@@ -58,7 +58,7 @@ export class OperationLog {
 
   ended(operation: EndedOperation): void {
     this.#logIfNotable(operation);
-    operation.deadline.releasePhases();
+    operation.opContext.releasePhases();
   }
 
   #logIfNotable(operation: EndedOperation): void {
@@ -85,7 +85,7 @@ export class OperationLog {
 }
 
 function fieldsOf(operation: EndedOperation): LogFields {
-  const { op, mode, key, keys, request, durationMs, deadline, error } = operation;
+  const { op, mode, key, keys, request, durationMs, opContext, error } = operation;
   const { bucket, requestId, traceparent } = request;
   return {
     op,
@@ -95,9 +95,11 @@ function fieldsOf(operation: EndedOperation): LogFields {
     ...(keys !== undefined && { keys }),
     requestId,
     ...(traceparent !== undefined && { traceparent }),
-    ...traceFields(deadline.span ?? request.span, traceparent),
+    ...traceFields(opContext.span ?? request.span, traceparent),
     durationMs: Math.round(durationMs),
-    phases: deadline.phases().map(({ phase, ms, end, replicas }) => ({ phase, ms, end, replicas })),
+    phases: opContext
+      .phases()
+      .map(({ phase, ms, end, replicas }) => ({ phase, ms, end, replicas })),
     ...resultOf(error),
   };
 }
@@ -110,17 +112,18 @@ function fieldsOf(operation: EndedOperation): LogFields {
  * rounds are among the phases, and show which. Otherwise the only evidence here is the failure detector's.
  */
 function slowReplicasOf(
-  { deadline, durationMs }: EndedOperation,
+  { opContext, durationMs }: EndedOperation,
   peers: Replicas,
 ): readonly NodeId[] {
-  const wasSilent = (node: NodeId): boolean => peers.wasSilentSince(node, deadline.begunAt);
+  const { begunAt } = opContext.deadline;
+  const wasSilent = (node: NodeId): boolean => peers.wasSilentSince(node, begunAt);
   const culpritsOf = (replica: NodeId, waitsFor?: readonly NodeId[]): readonly NodeId[] => {
     if (waitsFor === undefined || wasSilent(replica)) return [replica];
     const silent = waitsFor.filter(wasSilent);
     return silent.length === 0 && peers.isCongested(replica) ? [replica] : silent;
   };
   const totalsMs = new Map<NodeId, number>();
-  for (const { end, ms, replicas = {}, waitsFor } of deadline.phases()) {
+  for (const { end, ms, replicas = {}, waitsFor } of opContext.phases()) {
     for (const [replica, response] of Object.entries(replicas) as [NodeId, number | string][]) {
       // A number is a response time. `silent`: no response by the end of the round. Any other text is a failure, and
       // its time is known only for a sequencer, which is its round's only recipient, or if it has ended the round.
@@ -134,7 +137,7 @@ function slowReplicasOf(
     }
   }
   // While this process was stalled, a response may have been waiting to be read.
-  const stalledMs = peers.stalledMsSince(deadline.begunAt);
+  const stalledMs = peers.stalledMsSince(begunAt);
   for (const [node, totalMs] of totalsMs) totalsMs.set(node, totalMs - stalledMs);
   totalsMs.set(peers.self, Math.max(0, totalsMs.get(peers.self) ?? 0) + stalledMs);
   const slow = [...totalsMs].filter(([, totalMs]) => totalMs >= SLOW_REPLICA_SHARE * durationMs);

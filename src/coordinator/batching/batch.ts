@@ -11,7 +11,7 @@ import type { AdmissionQueue } from "../admission/admission-queue.ts";
 import type { Budgets } from "../admission/budgets.ts";
 import type { Admitted, KeyGroup } from "../admission/operation.ts";
 import { RESPONSE_BYTES_MAX } from "../admission/response-budget.ts";
-import type { Deadline } from "../engine/deadline.ts";
+import type { OperationContext } from "../engine/operation-context.ts";
 import { measureRead, measureWrite } from "../measure.ts";
 import type { ProtocolModules } from "../protocol.ts";
 import { PROTOCOLS } from "../protocols.ts";
@@ -101,9 +101,9 @@ export class Batch {
     const operation = { op, access: request.kind, request, timeoutMs: this.#leftMs, group, route };
     let failure: KvError | undefined;
     try {
-      await admission.run(operation, (admitted, deadline) => {
-        deadline.batch = this;
-        return Promise.all(admitted.keys.map((item) => this.#runItem(item, deadline, group)));
+      await admission.run(operation, (admitted, opContext) => {
+        opContext.batch = this;
+        return Promise.all(admitted.keys.map((item) => this.#runItem(item, opContext, group)));
       });
     } catch (error) {
       if (error instanceof OutdatedPlan) return this.#startUngrouped(items);
@@ -116,17 +116,17 @@ export class Batch {
 
   async #runItem(
     routed: Admitted<RoutedItem>,
-    deadline: Deadline,
+    opContext: OperationContext,
     group: RunningGroup,
   ): Promise<void> {
     const { at, item, quorum, target } = routed;
     const protocol = PROTOCOLS[target.properties.mode];
     try {
       if (item.kind === "read") {
-        const read = { request: item, target, r: quorum, deadline, smallOnly: true };
+        const read = { request: item, target, r: quorum, opContext, smallOnly: true };
         this.results[at] = { kind: "read", result: await protocol.read(read, this.#modules) };
       } else {
-        const write = { request: item, target, w: quorum, deadline };
+        const write = { request: item, target, w: quorum, opContext };
         this.results[at] = { kind: "write", result: await protocol.write(write, this.#modules) };
       }
     } catch (error) {

@@ -176,11 +176,11 @@ export class ChangeFeed {
       return { mode, needsLease: true, keys: [] };
     };
     const operation = { op: "changes", access: "read", request, timeoutMs, route } as const;
-    return admission.run(operation, async (_, deadline) => {
+    return admission.run(operation, async (_, { deadline }) => {
       const feed = { bucket, prefix: request.prefix };
       const addValues: ChangesPlan["addValues"] = async (changes) =>
         withValues ? this.#values.add(changes, request, admission.timeoutMs(timeoutMs)) : changes;
-      const bounds = { feed, limit, deadline, addValues };
+      const bounds = { feed, limit, deadline: deadline.endsAt, addValues };
       const plan = { ...planOf(clusterConfig(), bounds), ...reading, withValues };
       return { page: await this.#pageAfter(request.since, plan), scope: plan };
     });

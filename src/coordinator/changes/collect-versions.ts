@@ -119,7 +119,7 @@ async function lookUp(
       nodes: [...wanted.keys()],
       deadline,
       send: (replica, node, onResponse) =>
-        replica.list(lookUpRequest(feed, keysOf(node)), deadline.at, onResponse),
+        replica.list(lookUpRequest(feed, keysOf(node)), deadline, onResponse),
       // Any slow member may be skipped after a short wait: a key with too few responses falls back to a quorum read.
       isEnough: () => true,
     },

@@ -4,7 +4,6 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { LogResponse, LogPosition, LogRequest } from "../../core/messages/changes.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
-import { Deadline } from "../engine/deadline.ts";
 import { queryMembers } from "./query-members.ts";
 import type { WaitingSubscribers } from "./waiting-subscribers.ts";
 
@@ -48,7 +47,7 @@ export class LogTailers {
       const since = buckets.get(bucket)?.changesSince;
       // The bucket was removed or its feed disabled: wake the subscribers so that they get the error.
       if (since === undefined) return subscribers.notify(bucket, undefined);
-      const deadline = new Deadline(clock, POLL_INTERVAL_MS);
+      const deadline = clock.now() + POLL_INTERVAL_MS;
       const range = { bucket, prefix: new Uint8Array(), since, deliveredUpTo: NO_TIMESTAMP };
       const responses = await queryMembers<LogResponse>(
         {
@@ -57,13 +56,12 @@ export class LogTailers {
           send: (replica, node, onResponse) => {
             const bounds = { entriesMax: NAMES_MAX, withMetadata: false };
             const position: LogRequest["position"] = positions.get(node) ?? "end";
-            replica.log({ ...range, ...bounds, position }, deadline.at, onResponse);
+            replica.log({ ...range, ...bounds, position }, deadline, onResponse);
           },
           isEnough: () => true,
         },
         this.#modules,
       );
-      deadline.cancel();
       // `ended`: the response has all of the log's new entries. `through`: the position after them, or undefined if the
       // log no longer reaches back. A member without a position is polled from the end of its log next time.
       for (const [node, { directory, entries, ended, through }] of responses) {

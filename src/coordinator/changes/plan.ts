@@ -7,11 +7,10 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import type { PlacedBucket } from "../../core/record-key.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Change } from "../../ports/operations.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
-import type { Deadline } from "../engine/deadline.ts";
 import { propertiesOf } from "../target.ts";
 import type { ReadAndRepair } from "./resolve-changes.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
@@ -41,7 +40,7 @@ export interface ChangesPlan extends CursorScope {
   readonly readPage?: (cursor: ChangeCursor) => Promise<PageAttempt>;
   /** Minimum time for which tombstones are kept. A cursor that is older may have missed deletes. */
   readonly deletesKeptMs: number;
-  readonly deadline: Deadline;
+  readonly deadline: Instant;
   /** Adds values if they were requested. Returns the first changes, as many as fit into the page: at least one. */
   readonly addValues: (changes: readonly Change[]) => Promise<readonly Change[]>;
 }

@@ -1,10 +1,10 @@
 import { KvError } from "../../core/errors.ts";
 import { reasonText, type ReplicaResponse, type Failure } from "../../core/response.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { Clock, Timer } from "../../ports/clock.ts";
+import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { Replicas } from "../../ports/replicas.ts";
-import type { Deadline } from "../engine/deadline.ts";
+import { TIMER_GRAIN_MS } from "../engine/deadline.ts";
 
 // Scatter and gather for the change feed. A key's quorum round can stop at R responses, but the feed wants one from
 // every member, to advance each member's log position. So it waits for all, and skips slow members only after a delay.
@@ -15,7 +15,7 @@ const RETRY_MS = 25;
 
 interface MemberQuery<T> {
   readonly nodes: readonly NodeId[];
-  readonly deadline: Deadline;
+  readonly deadline: Instant;
   readonly send: (
     replica: PeerHandler,
     node: NodeId,
@@ -91,15 +91,17 @@ export function queryMembers<T>(
       isEnded = true;
       timer.cancel();
       for (const retry of retries.values()) retry.cancel();
-      unsubscribe();
+      timeout.cancel();
       resolve(responses);
     };
     const endIfEnough = (): void => {
       if (pending.size === 0) return end();
       if ((maySkipStragglers || [...pending].every(isSilent)) && isEnough(responses)) end();
     };
-    const unsubscribe = deadline.subscribe(end);
-    if (deadline.isPast(deadline.at) || nodes.length === 0) return end();
+    const leftMs = deadline - clock.now();
+    const timeout = clock.after(Math.max(0, leftMs), end);
+    // The timer of an earlier query may have fired slightly before the deadline.
+    if (leftMs < TIMER_GRAIN_MS || nodes.length === 0) return end();
     const send = (node: NodeId): void => {
       sendTo(replicas.of(node), node, (response) => {
         if (isEnded) return;

@@ -144,7 +144,7 @@ export function requestLogs(
       deadline,
       send: (replica, node, onResponse) => {
         const position = cursor.members.get(node);
-        replica.log({ ...request, position }, deadline.at, onResponse);
+        replica.log({ ...request, position }, deadline, onResponse);
       },
       isEnough,
     },

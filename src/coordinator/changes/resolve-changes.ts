@@ -28,8 +28,8 @@ const READS_MAX = 16;
 const READS_MS_MIN = 300;
 
 /** When the reads of a request must end, which may be after its deadline. */
-export function readsUntil({ endsAt }: { readonly endsAt: Instant }, clock: Clock): Instant {
-  return Math.max(endsAt, clock.now() + READS_MS_MIN);
+export function readsUntil(deadline: Instant, clock: Clock): Instant {
+  return Math.max(deadline, clock.now() + READS_MS_MIN);
 }
 
 /** Reads the key from this many replicas, with read repair. @throws KvError as a read does */

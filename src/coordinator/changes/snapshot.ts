@@ -75,7 +75,7 @@ export async function logEndCursor(
       nodes,
       deadline,
       send: (replica, _, onResponse) =>
-        replica.log({ ...request, position: "end" }, deadline.at, onResponse),
+        replica.log({ ...request, position: "end" }, deadline, onResponse),
       isEnough: (responses) => uncoveredPartitions(replicasOf, coverageOf(responses)).length === 0,
     },
     modules,
@@ -254,7 +254,7 @@ async function queryGroup(
       deadline,
       stragglerMs: STRAGGLER_MS,
       send: (replica, _, onResponse) =>
-        replica.list({ range, partitions, entriesMax, withRecent: false }, deadline.at, onResponse),
+        replica.list({ range, partitions, entriesMax, withRecent: false }, deadline, onResponse),
       isEnough: ({ size }) => size >= needed,
     },
     modules,

@@ -119,8 +119,8 @@ export class FanOut<I, T> implements Scheduled {
             : (order ??= new SharedOrder(replicas)).of(round.replicas);
       // The timer is needed only if a replica is left to hedge with, or the quorum may stop waiting for slow ones.
       isWatched ||= hasSpares || round.quorum.noteLongDelay !== undefined;
-      if (round.deadline.batch === undefined) singles += 1;
-      if (round.deadline === traced) this.#tracedPending += 1;
+      if (round.opContext.batch === undefined) singles += 1;
+      if (round.opContext === traced) this.#tracedPending += 1;
       if (!isLate) this.#queueRequired(round, now);
     }
     const sharers = rounds.length > 1 ? singles : 0;
@@ -201,7 +201,7 @@ export class FanOut<I, T> implements Scheduled {
   #repeat(round: Round<I, T>, message: SentRequest & Recipient, counts: "all" | "successes"): void {
     const { deadline, isLocal, node, replica } = message;
     round.detach(message);
-    const span = round.deadline.span === undefined ? undefined : message.span;
+    const span = round.opContext.span === undefined ? undefined : message.span;
     const to = { node, replica, isLocal, isDigest: false, deadline, span };
     this.phase.send?.(to, round.item, (response) => {
       if (response.kind !== "ok" && counts === "successes") return;
@@ -278,7 +278,7 @@ export class FanOut<I, T> implements Scheduled {
     if (first === undefined) return;
     for (const { quorum } of rounds) quorum.send?.();
     const { traced } = this.#outbox;
-    const isTraced = traced !== undefined && rounds.some(({ deadline }) => deadline === traced);
+    const isTraced = traced !== undefined && rounds.some(({ opContext }) => opContext === traced);
     message.span = this.#monitor.sending(message, isTraced);
     this.#sendsLeft -= 1;
     if (this.#sendsLeft < 0) return;
@@ -339,14 +339,14 @@ export class FanOut<I, T> implements Scheduled {
   }
 
   #finish(round: Round<I, T>, end: RoundEnd, now: Instant): void {
-    const { deadline } = round;
+    const { opContext } = round;
     round.finish(end, now - this.#begunAt, this.#id);
-    deadline.recordRound(round);
-    if (end === "deadline") deadline.timeOut();
+    opContext.recordRound(round);
+    if (end === "deadline") opContext.timeOut();
     this.#ended.push(round);
     if (end !== "met") this.#outcome = end;
-    if (deadline === this.#outbox.traced && --this.#tracedPending === 0)
-      this.#monitor.endTrace(deadline.batch === undefined ? end : this.#outcome);
+    if (opContext === this.#outbox.traced && --this.#tracedPending === 0)
+      this.#monitor.endTrace(opContext.batch === undefined ? end : this.#outcome);
     this.#pending -= 1;
     if (this.#pending > 0) return;
     this.#scheduler.remove(this);

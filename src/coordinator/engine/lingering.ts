@@ -19,7 +19,7 @@ export function lingers<I, T>({ batch, phase }: Outbox<I, T>): boolean {
 
 /** Until when a round that has ended now waits for the others. */
 export function lingerEnd<I, T>({ deadline, rounds }: Outbox<I, T>, now: Instant): Instant {
-  // Only a sequencer gives each key of a batch its own deadline.
-  const holdsLocks = rounds[0]?.deadline !== rounds[1]?.deadline;
+  // Only a sequencer gives each key of a batch its own context.
+  const holdsLocks = rounds[0]?.opContext !== rounds[1]?.opContext;
   return now + Math.min(holdsLocks ? LOCKED_LINGER_MS : LINGER_MS, (deadline - now) * LINGER_SHARE);
 }

@@ -2,7 +2,7 @@ import type { BucketName } from "../../core/ids.ts";
 import { BATCH_ITEMS_MAX, GROUP_BYTES_MAX } from "../../core/limits/batch-limits.ts";
 import { bucketOfRecordKey, isInBucket } from "../../core/record-key.ts";
 import type { Instant } from "../../ports/clock.ts";
-import type { Deadline } from "./deadline.ts";
+import type { OperationContext } from "./operation-context.ts";
 import type { Phase } from "./phase.ts";
 import type { Round } from "./round.ts";
 
@@ -23,36 +23,36 @@ const SINGLE_SLACK_MS_MAX = 10;
 export class Outbox<I, T> {
   readonly phase: Phase<I, T>;
   readonly rounds: Round<I, T>[];
-  readonly batch: Deadline["batch"];
+  readonly batch: OperationContext["batch"];
   /** The earliest of the rounds' deadlines, which applies to all. */
   deadline: Instant;
   bytes: number;
-  /** The deadline of the traced request, if there is one. */
-  traced: Deadline | undefined;
+  /** The traced request, if there is one. */
+  traced: OperationContext | undefined;
   readonly #bucket: BucketName | undefined;
   /** No round accepts an earlier deadline than this. */
   #deadlineMin: Instant;
 
   constructor(round: Round<I, T>) {
-    const { bytes, deadline, phase, sharedKey } = round;
+    const { bytes, opContext, phase, sharedKey } = round;
     this.phase = phase;
     this.rounds = [round];
-    this.batch = deadline.batch;
+    this.batch = opContext.batch;
     this.deadline = round.dueAt;
     this.bytes = bytes;
-    this.traced = deadline.span === undefined ? undefined : deadline;
+    this.traced = opContext.span === undefined ? undefined : opContext;
     this.#bucket = sharedKey && bucketOfRecordKey(sharedKey);
     this.#deadlineMin = earliestFor(round);
   }
 
   /** @returns false if the round does not fit */
   add(round: Round<I, T>): boolean {
-    const { bytes, deadline, phase, sharedKey } = round;
+    const { bytes, opContext, phase, sharedKey } = round;
     if (phase !== this.phase || sharedKey === undefined || this.#bucket === undefined) return false;
     if (this.rounds.length === BATCH_ITEMS_MAX || this.bytes + bytes > GROUP_BYTES_MAX)
       return false;
-    if (deadline.batch !== this.batch) return false;
-    if (deadline.span !== undefined && (this.traced ?? deadline) !== deadline) return false;
+    if (opContext.batch !== this.batch) return false;
+    if (opContext.span !== undefined && (this.traced ?? opContext) !== opContext) return false;
     const earliest = Math.min(this.deadline, round.dueAt);
     const deadlineMin = Math.max(this.#deadlineMin, earliestFor(round));
     if (earliest < deadlineMin || !isInBucket(sharedKey, this.#bucket)) return false;
@@ -60,13 +60,13 @@ export class Outbox<I, T> {
     this.deadline = earliest;
     this.#deadlineMin = deadlineMin;
     this.bytes += bytes;
-    if (deadline.span !== undefined) this.traced = deadline;
+    if (opContext.span !== undefined) this.traced = opContext;
     return true;
   }
 }
 
-function earliestFor<I, T>({ deadline, dueAt, until }: Round<I, T>): Instant {
-  const { batch, begunAt } = deadline;
-  const slackMs = Math.max(0, until - begunAt) * SLACK_SHARE;
+function earliestFor<I, T>({ opContext, dueAt, until }: Round<I, T>): Instant {
+  const { batch, deadline } = opContext;
+  const slackMs = Math.max(0, until - deadline.begunAt) * SLACK_SHARE;
   return dueAt - (batch === undefined ? Math.min(slackMs, SINGLE_SLACK_MS_MAX) : slackMs);
 }

@@ -5,7 +5,7 @@ import type { RecordKey } from "../../core/record-key.ts";
 import { reasonText, type ReplicaResponse } from "../../core/response.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
-import type { Deadline, LoggedPhase } from "./deadline.ts";
+import type { LoggedPhase, OperationContext } from "./operation-context.ts";
 import type { Hedging } from "./hedging.ts";
 import { labelOf, type Phase, type Recipient } from "./phase.ts";
 
@@ -58,7 +58,7 @@ interface RoundOptions<I, T, Q> {
   /** How many replicas are contacted initially. The rest are for hedged and fallback requests. Default: all. */
   readonly first?: number;
   readonly quorum: Q;
-  readonly deadline: Deadline;
+  readonly opContext: OperationContext;
   /** When the round times out. Default: at the deadline. */
   readonly until?: Instant | undefined;
   /** For requests whose response times differ from those of single keys. Default: the engine's. */
@@ -80,7 +80,7 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
   readonly bytes: number;
   readonly first: number;
   readonly quorum: Q;
-  readonly deadline: Deadline;
+  readonly opContext: OperationContext;
   readonly until: Instant;
   readonly hedging: Hedging | undefined;
   /** In the order in which they are contacted, once the round has started. */
@@ -101,14 +101,14 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
     this.replicas = options.replicas;
     this.first = options.first ?? options.replicas.length;
     this.quorum = options.quorum;
-    this.deadline = options.deadline;
-    this.until = options.until ?? options.deadline.endsAt;
+    this.opContext = options.opContext;
+    this.until = options.until ?? options.opContext.deadline.endsAt;
     this.hedging = options.hedging;
   }
 
   /** Like `until`, but in the past if the operation has timed out. */
   get dueAt(): Instant {
-    return this.deadline.hasTimedOut ? this.deadline.begunAt : this.until;
+    return this.opContext.hasTimedOut ? this.opContext.deadline.begunAt : this.until;
   }
 
   /** What the round's operation awaits. */
@@ -194,7 +194,7 @@ export class Round<I, T, Q extends Quorum<T> = Quorum<T>> {
     if (verdict === "pending") return undefined;
     const isResult = verdict === "met" && this.phase.precedesWrite !== true;
     // `countsUntil` ends a grace period: a result that was merely read late beats a timeout.
-    const until = isResult ? this.deadline.countsUntil : deadline;
+    const until = isResult ? this.opContext.deadline.countsUntil : deadline;
     return now > until ? "deadline" : verdict;
   }
 

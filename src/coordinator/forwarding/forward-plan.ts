@@ -30,7 +30,7 @@ export interface ForwardPlan extends RoutedWrite {
 }
 
 export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
-  const { action, key, write, step, deadline: origin } = plan;
+  const { action, key, write, step, opContext: origin } = plan;
   return { action, key, write, w: plan.usesBucketW ? USUAL_W : plan.w, step, origin };
 }
 
@@ -40,21 +40,19 @@ export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
  * because it may have repeated the write under another id, and moved on.
  */
 export function isTooLateToFailOver(
-  { arrival, deadline }: ForwardPlan,
+  { arrival, opContext }: ForwardPlan,
   begun: Instant,
   now: Instant,
 ): boolean {
-  const leftMs = deadline.endsAt - now;
+  const leftMs = opContext.deadline.endsAt - now;
   const spentMs = now - begun;
   return leftMs < spentMs / 2 || arrival?.isAbandoned === true;
 }
 
-export function mayRetryLocked(
-  { arrival, deadline: { begunAt, endsAt }, step }: ForwardPlan,
-  now: Instant,
-): boolean {
+export function mayRetryLocked({ arrival, opContext, step }: ForwardPlan, now: Instant): boolean {
   // A step is not retried here: its transaction sends it again, with a new timeout.
   if (step !== undefined) return false;
   if (arrival?.isAbandoned === true) return false;
+  const { begunAt, endsAt } = opContext.deadline;
   return endsAt - now >= (endsAt - begunAt) * LOCKED_LEFT_SHARE_MIN;
 }

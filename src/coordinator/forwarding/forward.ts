@@ -148,7 +148,7 @@ function roundOf(
   replicas: readonly NodeId[],
   sharing: Sharing,
 ): Round<Forward, SequencerResponse, SequencerQuorum> {
-  const { deadline, key, step, write } = item.plan;
+  const { opContext, key, step, write } = item.plan;
   return new Round({
     phase: sharing === "streamed" ? STREAMED_FORWARD : FORWARD,
     item,
@@ -156,12 +156,12 @@ function roundOf(
     bytes: (write.content?.value.length ?? 0) + listedBytesOf(step),
     replicas,
     quorum: new SequencerQuorum(),
-    deadline,
+    opContext,
   });
 }
 
 function sharingOf(plan: ForwardPlan): Sharing {
-  const { batch, span } = plan.deadline;
+  const { batch, span } = plan.opContext;
   if (mayReturnValue(plan)) return "alone";
   if (batch !== undefined) return "shared";
   // A traced write needs its own trace context, and a message has only one.

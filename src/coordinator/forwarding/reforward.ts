@@ -65,7 +65,7 @@ export function withReforwarding(
     const add = (plan: ForwardPlan, respond: OnResponse<SequencerResponse>): void => {
       reforwards.push(new Reforward({ plan, proposer, sentAt, respond }, modules));
     };
-    const leftMs = (plans[0]?.deadline.at ?? 0) - clock.now();
+    const leftMs = (plans[0]?.opContext.deadline.endsAt ?? 0) - clock.now();
     const timer =
       plans.length > 1
         ? clock.after(Math.max(0, leftMs) * GROUP_TIME_SHARE, () =>
@@ -158,7 +158,7 @@ class Reforward {
   onSuspicion(): void {
     const { plan, proposer, sentAt } = this.#options;
     const { clock, replicas } = this.#modules;
-    const isPastHalf = clock.now() >= (sentAt + plan.deadline.endsAt) / 2;
+    const isPastHalf = clock.now() >= (sentAt + plan.opContext.deadline.endsAt) / 2;
     this.#copyToQuorumOf(
       (node) =>
         replicas.isPrompt(node) &&
@@ -202,7 +202,7 @@ class Reforward {
     assert(node !== undefined, "a replica is left");
     const { plan, sentAt } = this.#options;
     const { clock, sequencers } = this.#modules;
-    const span = plan.deadline.span?.child(`re-forward to ${node}`, { "quorate.replica": node });
+    const span = plan.opContext.span?.child(`re-forward to ${node}`, { "quorate.replica": node });
     const onCopy = (response: Response): void => {
       span?.end(response.kind === "ok" ? undefined : response.reason);
       if (this.#hasResponded) return;
@@ -213,7 +213,9 @@ class Reforward {
       this.#copy = response;
       this.#decide(response);
     };
-    sequencers.of(node).sequence(sequencerRequestOf(plan), plan.deadline.at, onCopy, span);
+    sequencers
+      .of(node)
+      .sequence(sequencerRequestOf(plan), plan.opContext.deadline.endsAt, onCopy, span);
   }
 
   #decide(latest: Response): void {

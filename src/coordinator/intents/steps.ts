@@ -18,7 +18,7 @@ import type { ClientWrite } from "../../core/version/client-write.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { type LeaseModules, checkLease } from "../admission/config-guard.ts";
-import { Deadline } from "../engine/deadline.ts";
+import { OperationContext } from "../engine/operation-context.ts";
 import { forward, KeyLockedError } from "../forwarding/forward.ts";
 import type { ForwardModules, ForwardPlan } from "../forwarding/forward-plan.ts";
 import { proposingOrder } from "../engine/replica-order.ts";
@@ -42,7 +42,7 @@ export interface StepScope {
   readonly firstTryMs?: number | undefined;
   readonly span?: Span | undefined;
   /** Of the client's operation, whose log line shows the steps' rounds. */
-  readonly parent?: Deadline | undefined;
+  readonly parent?: OperationContext | undefined;
 }
 
 interface StepRequest {
@@ -73,12 +73,12 @@ export async function runStep(
   for (let isFirst = true; ; isFirst = false) {
     const timeoutMs = Math.min(firstTryMs * 2 ** failures, until - clock.now());
     const span = scope.span?.child(`${step.kind} step`, { "db.namespace": bucketOfRecordKey(key) });
-    const deadline = new Deadline(clock, timeoutMs, timeoutMs, span);
+    const opContext = new OperationContext(clock, timeoutMs, timeoutMs, span);
     const config = clusterConfig();
     try {
-      const plan = planOf({ key, step, write, deadline }, scope, config);
+      const plan = planOf({ key, step, write, opContext }, scope, config);
       if (plan === undefined) {
-        endTry(deadline, scope);
+        endTry(opContext, scope);
         return { isApplied: false };
       }
       const order = proposingOrder(replicas, plan.preferenceList);
@@ -86,14 +86,14 @@ export async function runStep(
       const ended = await forward(plan, order, modules, sharing);
       assert(ended.kind === "step", "a proposer responds to a step with its result");
       const leaseWait = checkLease(
-        { version: config.version, outcome: "unknown", until: deadline.endsAt },
+        { version: config.version, outcome: "unknown", until: opContext.deadline.endsAt },
         modules,
       );
       if (leaseWait !== undefined) await leaseWait;
-      endTry(deadline, scope);
+      endTry(opContext, scope);
       return ended.result;
     } catch (error) {
-      endTry(deadline, scope, error instanceof KvError ? error.code : "internal");
+      endTry(opContext, scope, error instanceof KvError ? error.code : "internal");
       if (!(error instanceof KvError) || error.retry === "no") throw error;
       // The step has waited in the proposer's queue for another transaction's lock. That does not count as a failure,
       // so only the time limit ends such retries.
@@ -110,10 +110,9 @@ export async function runStep(
   }
 }
 
-function endTry(deadline: Deadline, { parent }: StepScope, errorCode?: string): void {
-  deadline.cancel();
-  deadline.releasePhases(parent);
-  deadline.span?.end(errorCode);
+function endTry(opContext: OperationContext, { parent }: StepScope, errorCode?: string): void {
+  opContext.releasePhases(parent);
+  opContext.span?.end(errorCode);
 }
 
 /**
@@ -126,16 +125,14 @@ function mayShareMessage(step: Step): boolean {
   return step.kind === "forget" || (step.kind === "release" && step.committedAt !== undefined);
 }
 
-interface StepTry {
-  readonly key: RecordKey;
-  readonly step: Step;
-  readonly write: ClientWrite;
-  readonly deadline: Deadline;
-}
-
 /** @returns undefined if the step has nothing to do */
 function planOf(
-  { key, step, write, deadline }: StepTry,
+  {
+    key,
+    step,
+    write,
+    opContext,
+  }: Pick<ForwardPlan, "key" | "write" | "opContext"> & { step: Step },
   { configVersion }: StepScope,
   { buckets, layout, version }: ClusterConfig,
 ): ForwardPlan | undefined {
@@ -160,7 +157,7 @@ function planOf(
     preferenceList: list,
     extra,
     w,
-    deadline,
+    opContext,
     action: actionOfStep(step),
     step,
     mode: "strong",

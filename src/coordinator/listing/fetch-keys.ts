@@ -11,7 +11,7 @@ import type { ListRequest } from "../../core/messages/list.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { partitionOfRecordKey, recordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import type { Deadline } from "../engine/deadline.ts";
+import type { OperationContext } from "../engine/operation-context.ts";
 import type { ListGroup } from "./list-groups.ts";
 import { queryGroups, type NodePage, type QueryModules, type QuorumPages } from "./query-groups.ts";
 
@@ -31,7 +31,7 @@ export interface FetchPlan {
   readonly delimiter: Uint8Array | undefined;
   /** Lets the replicas list keys without their records. */
   readonly namesOnly: boolean;
-  readonly deadline: Deadline;
+  readonly opContext: OperationContext;
   /** Collects the sizes of the values; undefined if they are not wanted. */
   readonly sizes: ListedSizes | undefined;
   /** Asks the replicas to list small records in full. */
@@ -57,7 +57,7 @@ type Entry = MergedEntry<KvRecord>;
  * @throws KvError `read-unavailable`, `read-timeout`
  */
 export async function fetchKeys(plan: FetchPlan, modules: QueryModules): Promise<FetchedKeys> {
-  const { aliveAt, deadline, delimiter, groups, namesOnly, range, withValues } = plan;
+  const { aliveAt, opContext, delimiter, groups, namesOnly, range, withValues } = plan;
   const order = orderOf(range);
   const partitionCount = groups.reduce((sum, { partitions }) => sum + partitions.length, 0);
   const requestFor = (partitions: readonly number[]): ListRequest => {
@@ -67,7 +67,7 @@ export async function fetchKeys(plan: FetchPlan, modules: QueryModules): Promise
     const selection = { aliveAt, delimiter, namesOnly, withValues };
     return { ...commonFields(plan), ...selection, partitions, entriesMax };
   };
-  const live = await queryGroups({ groups, requestFor, deadline }, modules);
+  const live = await queryGroups({ groups, requestFor, opContext }, modules);
   const isDisputed = disputeTest(live.pages, range);
   const { entries, through } = mergePages(live.pages, order);
   const needed = withoutSpareWitnesses(entries, isDisputed, plan);
@@ -136,7 +136,7 @@ function lookUp(all: readonly Key[], plan: FetchPlan, modules: QueryModules): Pr
     const keys = placed.filter(({ partition }) => asked.has(partition)).map(({ key }) => key);
     return { ...commonFields(plan), partitions, entriesMax: keys.length, keys };
   };
-  return queryGroups({ groups, requestFor, deadline: plan.deadline }, modules);
+  return queryGroups({ groups, requestFor, opContext: plan.opContext }, modules);
 }
 
 function resultOf(

@@ -1,6 +1,6 @@
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
-import type { Deadline } from "../engine/deadline.ts";
+import type { OperationContext } from "../engine/operation-context.ts";
 import { Hedging } from "../engine/hedging.ts";
 import { fetchKeys, partitionOfKey, type FetchPlan } from "./fetch-keys.ts";
 import type { ListGroup } from "./list-groups.ts";
@@ -19,7 +19,7 @@ const ROUNDS_MAX = 16;
 interface ListPlan extends PagePlan {
   /** The partitions to list. */
   readonly groups: readonly ListGroup[];
-  readonly deadline: Deadline;
+  readonly opContext: OperationContext;
   /** Values expired at this timestamp are not listed, regardless of the replicas' clocks. */
   readonly clock: HlcTimestamp;
 }
@@ -58,7 +58,7 @@ export function listHedging(): Hedging {
  */
 export async function list(plan: ListPlan, modules: ListModules): Promise<ListedPage> {
   const { clock, timestamps } = modules;
-  const { deadline, groups, sizes, withValues } = plan;
+  const { opContext, groups, sizes, withValues } = plan;
   const page = new Page(plan);
   // The cursor is past the end of the range, or a range read's only partition is outside the requested shard.
   if (page.isOver || groups.length === 0) {
@@ -67,8 +67,8 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
   }
   const aliveAt = timestamps.reading();
   const namesOnly = sizes === undefined && !withValues;
-  const common = { groups, aliveAt, namesOnly, deadline, sizes, withValues };
-  const halfway = (clock.now() + deadline.at) / 2;
+  const common = { groups, aliveAt, namesOnly, opContext, sizes, withValues };
+  const halfway = opContext.deadline.halfway(clock.now());
   let [acked, work, latest] = [Infinity, 0, plan.clock];
   for (let rounds = 1; ; rounds++) {
     const skipsFolders = !page.isInDoubtfulFolder;

@@ -15,7 +15,7 @@ import type { ListRequest, ListResult, QuorumFacts, ReadResult } from "../../por
 import type { Admission } from "../admission/admission.ts";
 import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
 import type { Route } from "../admission/operation.ts";
-import type { Deadline } from "../engine/deadline.ts";
+import type { OperationContext } from "../engine/operation-context.ts";
 import { dependsOnConfig, type ReplicaSet } from "../../core/layout/replica-set.ts";
 import { bucketFor, quorumOf } from "../target.ts";
 import { ListGroups } from "./list-groups.ts";
@@ -44,7 +44,7 @@ interface ListingClass {
 }
 
 interface ListRoute extends Route {
-  readonly buildPage: (deadline: Deadline) => Promise<Listed>;
+  readonly buildPage: (opContext: OperationContext) => Promise<Listed>;
 }
 
 export interface Listed extends ListResult {
@@ -84,7 +84,9 @@ export class Listings {
     const { timeoutMs } = request;
     const route = (config: ClusterConfig): ListRoute => this.#routeOf(request, config);
     const operation = { op: "list", access: "read", request, timeoutMs, route } as const;
-    return this.#modules.admission.run(operation, ({ buildPage }, deadline) => buildPage(deadline));
+    return this.#modules.admission.run(operation, ({ buildPage }, opContext) =>
+      buildPage(opContext),
+    );
   }
 
   #routeOf(request: ListRequest, config: ClusterConfig): ListRoute {
@@ -112,7 +114,7 @@ export class Listings {
     const needsLease = dependsOnConfig(r, replicasOf(partition ?? 0));
     // A session must check each value against what it has seen, which only a read does.
     const withValues = request.withValues === true && session === undefined;
-    const buildPage = async (deadline: Deadline): Promise<Listed> => {
+    const buildPage = async (opContext: OperationContext): Promise<Listed> => {
       // A value that the session has seen expire must not reappear because a replica's clock is behind.
       const sessionClock = session?.state.clock ?? NO_TIMESTAMP;
       const sizes = request.withMetadata === true ? new ListedSizes() : undefined;
@@ -121,7 +123,7 @@ export class Listings {
         groups: this.#groups.of(layout, properties, { partition, shard: segment, rOf }),
         limit,
         delimiter,
-        deadline,
+        opContext,
         sizes,
         withValues,
         clock: sessionClock,

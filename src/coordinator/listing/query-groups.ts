@@ -4,7 +4,7 @@ import type { NodeId } from "../../core/ids.ts";
 import type { ListRequest, ListResponse } from "../../core/messages/list.ts";
 import { Tally, type Verdict } from "../../core/quorum/tally.ts";
 import type { Failure, ReplicaResponse } from "../../core/response.ts";
-import { Deadline } from "../engine/deadline.ts";
+import { OperationContext } from "../engine/operation-context.ts";
 import type { RoundModules } from "../engine/engine.ts";
 import type { Hedging } from "../engine/hedging.ts";
 import type { Phase } from "../engine/phase.ts";
@@ -29,7 +29,7 @@ export interface GroupQuery {
   readonly groups: readonly ListGroup[];
   /** The request for a node that is asked for these partitions, which are in ascending order. */
   readonly requestFor: (partitions: readonly number[]) => ListRequest;
-  readonly deadline: Deadline;
+  readonly opContext: OperationContext;
 }
 
 /** One node's response, with the partitions for which it was asked. */
@@ -82,12 +82,12 @@ const LIST: Phase<Item, ListResponse> = {
 export async function queryGroups(query: GroupQuery, modules: QueryModules): Promise<QuorumPages> {
   const pages: NodePage[] = [];
   const items = query.groups.map((group) => ({ group, query, pages }));
-  let rounds = await runTogether(items, query.deadline, modules);
+  let rounds = await runTogether(items, query.opContext, modules);
   // Two replicas of a group may each have refused because of another group's partition. Alone, it has its quorum.
   if (rounds.length > 1 && rounds.some(mayMeetQuorumAlone)) {
     const repeated = rounds.map(async (round) =>
       mayMeetQuorumAlone(round)
-        ? await runTogether([round.item], query.deadline, modules)
+        ? await runTogether([round.item], query.opContext, modules)
         : [round],
     );
     rounds = (await Promise.all(repeated)).flat();
@@ -101,26 +101,25 @@ export async function queryGroups(query: GroupQuery, modules: QueryModules): Pro
 
 async function runTogether(
   items: readonly Item[],
-  page: Deadline,
+  page: OperationContext,
   { clock, engine, hedging }: QueryModules,
 ): Promise<readonly GroupRound[]> {
-  const leftMs = page.at - clock.now();
-  const deadline = new Deadline(clock, leftMs, leftMs, page.span);
+  const leftMs = page.deadline.endsAt - clock.now();
+  const opContext = new OperationContext(clock, leftMs, leftMs, page.span);
   // One client waits for all of the rounds.
-  deadline.batch = items;
+  opContext.batch = items;
   const rounds = items.map((item): GroupRound => {
     const { replicas } = item.group;
     const first = readsNeeded(item.group);
     const quorum = new ListQuorum(new Tally({ replicas, needed: first }));
     const sharedKey = undefined;
-    return new Round({ phase: LIST, item, sharedKey, replicas, first, quorum, deadline, hedging });
+    return new Round({ phase: LIST, item, sharedKey, replicas, first, quorum, opContext, hedging });
   });
   try {
     await engine.runTogether(rounds);
     return rounds;
   } finally {
-    deadline.cancel();
-    deadline.releasePhases(page);
+    opContext.releasePhases(page);
   }
 }
 

@@ -39,7 +39,7 @@ export async function writeForClient(
 }
 
 function planOf(operation: WriteOperation, modules: ProtocolModules): WritePlan {
-  const { request, target, w, deadline } = operation;
+  const { request, target, w, opContext } = operation;
   const { key, preferenceList, extra } = target;
   const clientWrite = writeOf(operation, modules);
   return {
@@ -49,7 +49,7 @@ function planOf(operation: WriteOperation, modules: ProtocolModules): WritePlan 
     preferenceList,
     extra,
     w,
-    deadline,
+    opContext,
     bucketTtlSeconds: bucketTtlFor(clientWrite, target.properties),
     leasing: undefined,
     r: target.replicas.r,

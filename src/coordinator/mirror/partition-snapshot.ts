@@ -53,7 +53,7 @@ export async function partitionSnapshotPage(
       nodes: queried,
       deadline,
       stragglerMs: STRAGGLER_MS,
-      send: (_, node, onResponse) => void modules.scan(node, request, deadline.at).then(onResponse),
+      send: (_, node, onResponse) => void modules.scan(node, request, deadline).then(onResponse),
       isRetried: ({ reason }) => reason === "overloaded",
       isEnough: ({ size }) => size >= logsNeeded(replicas),
     },

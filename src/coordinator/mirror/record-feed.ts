@@ -23,7 +23,6 @@ import {
   type ChangesModules,
 } from "../changes/plan.ts";
 import { logEndCursor, snapshotCursor, snapshotPage } from "../changes/snapshot.ts";
-import { Deadline } from "../engine/deadline.ts";
 import { partitionSnapshotPage, type ScanMember } from "./partition-snapshot.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { PAGE_BYTES_MAX, readRecords, sizeOf } from "./read-records.ts";
@@ -210,23 +209,18 @@ export class RecordFeed {
   }
 
   /** Runs one read with the current cluster configuration, under a valid configuration lease. */
-  async #withPlan<T>(bucket: BucketName, read: (plan: ChangesPlan) => Promise<T>): Promise<T> {
+  #withPlan<T>(bucket: BucketName, read: (plan: ChangesPlan) => Promise<T>): Promise<T> {
     const { clock } = this.#modules;
     const until = clock.now() + PAGE_TIMEOUT_MS;
     const guarded = { outcome: "not-applied", until, workMs: PAGE_TIMEOUT_MS } as const;
-    let deadline: Deadline | undefined;
-    try {
-      return await runGuarded(guarded, this.#modules, (config) => {
-        deadline = new Deadline(clock, PAGE_TIMEOUT_MS);
-        const feed = { bucket, prefix: EMPTY_BYTES };
-        const addValues: ChangesPlan["addValues"] = async (changes) => changes;
-        const plan = planOf(config, { feed, limit: LOG_ENTRIES_MAX, deadline, addValues });
-        // Tombstones are kept until the peer has them, so no cursor is too old.
-        return read({ ...plan, deletesKeptMs: Infinity });
-      });
-    } finally {
-      deadline?.cancel();
-    }
+    return runGuarded(guarded, this.#modules, (config) => {
+      const deadline = clock.now() + PAGE_TIMEOUT_MS;
+      const feed = { bucket, prefix: EMPTY_BYTES };
+      const addValues: ChangesPlan["addValues"] = async (changes) => changes;
+      const plan = planOf(config, { feed, limit: LOG_ENTRIES_MAX, deadline, addValues });
+      // Tombstones are kept until the peer has them, so no cursor is too old.
+      return read({ ...plan, deletesKeptMs: Infinity });
+    });
   }
 }
 

@@ -15,8 +15,8 @@ import type { KvRecord } from "../../core/version/record.ts";
 import { clientWriteOf, PLAIN_ATTEMPT } from "../../core/version/client-write.ts";
 import type { Instant } from "../../ports/clock.ts";
 import { type GuardModules, runGuarded } from "../admission/config-guard.ts";
-import type { SequencerPlan } from "../sequencer/sequencer-plan.ts";
-import { Deadline } from "../engine/deadline.ts";
+import { planOf, type SequencerPlan } from "../sequencer/sequencer-plan.ts";
+import { OperationContext } from "../engine/operation-context.ts";
 import { read } from "../quorum/quorum-read.ts";
 import { replicate, WRITE, type WritePhase } from "../quorum/replicate.ts";
 import type { RoundModules } from "../engine/engine.ts";
@@ -159,14 +159,14 @@ export class RecordWriter {
     // The filter may have read replicas, so check that its fence still holds. The deadline starts with that check, and
     // no replica takes a record after it. A repeat is rare, because the fence rises once in minutes.
     if (inbound.fence !== this.#currentFence(write).fence) return this.#merge(received, write);
-    const deadline = new Deadline(this.#modules.clock, this.#timeoutMs);
-    deadline.batch = group;
+    const opContext = new OperationContext(this.#modules.clock, this.#timeoutMs);
+    opContext.batch = group;
     const phase = write.origin === "peer" ? MIRRORED_WRITES : undefined;
     const store = async ({ key, record }: KeyedRecord): Promise<void> => {
       const replicated = { record, timestamp: record.timestamp, purpose: "client", phase } as const;
-      await replicate(this.#plan(key, write, deadline), replicated, this.#modules);
+      await replicate(this.#plan(key, write, opContext), replicated, this.#modules);
     };
-    await allFinished(group.map(store)).finally(() => deadline.cancel());
+    await allFinished(group.map(store));
   }
 
   /** Removes the versions that this site has superseded, and holds back records with an unproven late write. */
@@ -179,13 +179,13 @@ export class RecordWriter {
     const limits = limitsOf(clusterConfig().mirrors?.get(write.bucket));
     const pruneUpTo = prunableUpTo(limits, pruningWatermark());
     const inbound = { start, fence, pruneUpTo };
-    const deadline = new Deadline(clock, this.#timeoutMs);
+    const opContext = new OperationContext(clock, this.#timeoutMs);
     const group: KeyedRecord[] = [];
     const filter = async ({ key, record }: KeyedRecord): Promise<void> => {
       // Only narrows the type: `strong` records go through `#propose`.
       if (record.mode === "strong") return;
       const local = needsLocalRecord(record, inbound)
-        ? await this.#readMajority(this.#plan(key, write, deadline))
+        ? await this.#readMajority(this.#plan(key, write, opContext))
         : undefined;
       // `unknown`: the versions in `remaining`, up to the fence, of which this site has no trace. Each is either a late
       // write, or was deleted here and its tombstone collected. Most records have none.
@@ -194,7 +194,7 @@ export class RecordWriter {
       if (remaining !== undefined && this.#admitUnknown(ids, write))
         group.push({ key, record: remaining });
     };
-    await allFinished(records.map(filter)).finally(() => deadline.cancel());
+    await allFinished(records.map(filter));
     return group;
   }
 
@@ -241,44 +241,22 @@ export class RecordWriter {
   async #propose({ key, record }: KeyedRecord, write: RecordWrite): Promise<void> {
     if (record.mode !== "strong" || record.registerValue === undefined) return;
     const { clock, sequencer } = this.#modules;
-    const deadline = new Deadline(clock, this.#timeoutMs);
-    try {
-      await sequencer.proposeMirrored(
-        this.#plan(key, write, deadline),
-        record,
-        () => this.#currentFence(write).fence,
-      );
-    } finally {
-      deadline.cancel();
-    }
+    const opContext = new OperationContext(clock, this.#timeoutMs);
+    const plan = this.#plan(key, write, opContext);
+    await sequencer.proposeMirrored(plan, record, () => this.#currentFence(write).fence);
   }
 
-  #plan(key: KeyedRecord["key"], { bucket }: RecordWrite, deadline: Deadline): SequencerPlan {
+  #plan(
+    key: KeyedRecord["key"],
+    { bucket }: RecordWrite,
+    opContext: OperationContext,
+  ): SequencerPlan {
     const config = this.#modules.clusterConfig();
     const properties = propertiesOf(config, bucket);
-    const mirror = config.mirrors?.get(bucket);
-    const { list, extra, n, r, w } = config.layout.replicaSet(
-      partitionOfRecordKey(key),
-      properties,
-    );
-    return {
-      key,
-      preferenceList: list,
-      extra,
-      r,
-      w: Math.max(w, majority(n)),
-      deadline,
-      properties,
-      keyId: latin1Text(key),
-      configVersion: config.version,
-      limits: limitsOf(mirror),
-      mirror,
-      write: NO_WRITE,
-      attempt: 1,
-      action: "repair",
-      bucketTtlSeconds: undefined,
-      leasing: undefined,
-    };
+    const { n } = config.layout.replicaSet(partitionOfRecordKey(key), properties);
+    // A repair waits for this many replicas, or for the bucket's W if that is more.
+    const request = { action: "repair", key, write: NO_WRITE, w: majority(n) } as const;
+    return planOf(request, properties, config, opContext);
   }
 
   /** The mirror's current inbound fence. @throws KvError `mirror-refused` if the records are no longer wanted */

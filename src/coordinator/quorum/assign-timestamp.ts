@@ -54,7 +54,7 @@ export function assignPromptly(
   plan: WritePlan,
   timestamps: Timestamps,
 ): (AssignedTimestamp & Dot) | Promise<AssignedTimestamp & Dot> {
-  const dot = runAssignment(plan, timestamps, assignDot, plan.deadline.endsAt);
+  const dot = runAssignment(plan, timestamps, assignDot, plan.opContext.deadline.endsAt);
   if (dot instanceof Promise) return dot.then((it) => dotWithLimits(plan, it, timestamps));
   return dotWithLimits(plan, dot, timestamps);
 }
@@ -119,7 +119,7 @@ export async function awaitPersisted<T>(
 ): Promise<T> {
   let cause: StorageError | undefined;
   try {
-    const end = await plan.deadline.race(stored, phase, until);
+    const end = await plan.opContext.race(stored, phase, until);
     if (end !== "deadline") return end;
   } catch (error) {
     if (!(error instanceof StorageError)) throw error;

@@ -38,7 +38,7 @@ export async function queryTimestamp(
   { engine }: Pick<RoundModules, "engine">,
   until?: Instant,
 ): Promise<QueryQuorum> {
-  const { key, deadline, write, preferenceList: replicas } = plan;
+  const { key, opContext, write, preferenceList: replicas } = plan;
   const size = querySizeOf(sizesOf(plan), replicas);
   const round = new Round({
     phase: attempt === undefined ? PLAIN_QUERY : ANNOUNCED_QUERY,
@@ -47,7 +47,7 @@ export async function queryTimestamp(
     replicas,
     first: size.needed,
     quorum: new QueryQuorum(size, earliestAttemptOf(plan.write)),
-    deadline,
+    opContext,
     until,
   });
   if ((await engine.run(round)) === "met") return round.quorum;

@@ -56,11 +56,11 @@ export interface Read {
  * with fewer than R responses
  */
 export async function read(plan: ReadPlan, modules: QuorumReadModules): Promise<Read> {
-  const { key, deadline, preferenceList: replicas, until } = plan;
+  const { key, opContext, preferenceList: replicas, until } = plan;
   let quorum = newQuorum(plan, modules);
   const phase = readPhase(plan.smallOnly);
   const first = readsNeeded(plan);
-  const options = { phase, item: key, sharedKey: key, replicas, first, quorum, deadline, until };
+  const options = { phase, item: key, sharedKey: key, replicas, first, quorum, opContext, until };
   const round = new Round(options);
   await modules.engine.run(round);
   checkRead(plan, round);
@@ -101,7 +101,7 @@ async function fetchRecords(
   differing: readonly NodeId[],
   modules: QuorumReadModules,
 ): Promise<ReadQuorum> {
-  const { key, deadline, until } = plan;
+  const { key, opContext, until } = plan;
   const quorum = newQuorum(plan, modules);
   const isLarge = (earlier.quorum.recordBytesMax ?? 0) > GROUPED_VALUE_BYTES_MAX;
   const known = isLarge ? quorum.adopt(earlier.quorum) : new Set<NodeId>();
@@ -114,7 +114,7 @@ async function fetchRecords(
     replicas: [...from, ...fallbacks],
     first: from.length,
     quorum,
-    deadline,
+    opContext,
     until,
   });
   await modules.engine.run(round);

@@ -8,7 +8,7 @@ import { traceFields } from "../../core/trace-context.ts";
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
-import { Deadline } from "../engine/deadline.ts";
+import { OperationContext } from "../engine/operation-context.ts";
 import type { RoundModules } from "../engine/engine.ts";
 import type { Phase } from "../engine/phase.ts";
 import { Round } from "../engine/round.ts";
@@ -19,7 +19,7 @@ export interface WriteBackPlan {
   readonly extra: number;
   readonly r: number;
   readonly w: number;
-  readonly deadline: Deadline;
+  readonly opContext: OperationContext;
   /** When its rounds time out. Default: at the deadline. */
   readonly until?: Instant | undefined;
 }
@@ -47,7 +47,7 @@ export async function writeBack(
   { record, holders, stale }: WriteBack,
   modules: RoundModules,
 ): Promise<number> {
-  const { key, deadline, preferenceList, until } = plan;
+  const { key, opContext, preferenceList, until } = plan;
   const { metrics } = modules.telemetry;
   if (modules.buggify("pause-before-write-back")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
   const needed = holdersNeeded(sizesOf(plan));
@@ -61,7 +61,7 @@ export async function writeBack(
     sharedKey: undefined,
     replicas: behind,
     quorum,
-    deadline,
+    opContext,
     until,
   });
   const end = await modules.engine.run(round);
@@ -93,15 +93,19 @@ export class BackgroundRepairs {
       return;
     }
     this.#running += 1;
-    const deadline = new Deadline(clock, this.#timeoutMs, this.#timeoutMs, plan.deadline.span);
-    writeBack({ ...plan, deadline, until: undefined }, action, modules)
+    const opContext = new OperationContext(
+      clock,
+      this.#timeoutMs,
+      this.#timeoutMs,
+      plan.opContext.span,
+    );
+    writeBack({ ...plan, opContext, until: undefined }, action, modules)
       .catch((error: unknown) => {
         // The failure is already counted in metrics, and no client depends on the repair.
         if (!(error instanceof KvError))
-          telemetry.log.error({ err: error, ...traceFields(deadline.span) }, "bug");
+          telemetry.log.error({ err: error, ...traceFields(opContext.span) }, "bug");
       })
       .finally(() => {
-        deadline.cancel();
         this.#running -= 1;
       });
   }

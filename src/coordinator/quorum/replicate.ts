@@ -106,11 +106,11 @@ export async function replicate(
   { phase, purpose, record, timestamp, watchLocalWrite }: Replicated,
   { engine }: Pick<RoundModules, "engine">,
 ): Promise<number> {
-  const { deadline, key, preferenceList: replicas } = plan;
+  const { opContext, key, preferenceList: replicas } = plan;
   const { durability } = plan.write;
   const phases = watchLocalWrite === undefined ? CLIENT_WRITES : SEQUENCER_WRITES;
   // Replicas take a tombstone in a message with several keys for part of a bulk delete, and do not cache it.
-  const isLoneDelete = record.mode === "lww" && record.isDeleted && deadline.batch === undefined;
+  const isLoneDelete = record.mode === "lww" && record.isDeleted && opContext.batch === undefined;
   const round = new Round({
     phase: phase ?? phases[durability],
     item: { key, record, durability, purpose, timestamp, watchLocalWrite },
@@ -119,7 +119,7 @@ export async function replicate(
     bytes: record.bytes.length,
     replicas,
     quorum: new WriteQuorum({ replicas, needed: writesNeeded(plan) }),
-    deadline,
+    opContext,
   });
   const end = await engine.run(round);
   const { acked, isOutOfSpace } = round.quorum;

@@ -4,7 +4,7 @@ import type { NodeId } from "../../core/ids.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { ClientWrite } from "../../core/version/client-write.ts";
 import type { LeaseKind } from "../../core/version/strong/lease.ts";
-import type { Deadline } from "../engine/deadline.ts";
+import type { OperationContext } from "../engine/operation-context.ts";
 
 /** A write with its key's replicas. */
 export interface RoutedWrite {
@@ -19,7 +19,7 @@ export interface RoutedWrite {
   /** How many more than N replicas the list has while the partition moves. Each quorum grows by that many. */
   readonly extra: number;
   readonly w: number;
-  readonly deadline: Deadline;
+  readonly opContext: OperationContext;
 }
 
 /** A write with the bucket's settings, on the node that creates its version: an `lww` coordinator, or a sequencer. */

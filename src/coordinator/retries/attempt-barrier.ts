@@ -88,17 +88,17 @@ async function queryWitnesses(
   { tag, timestamp }: QueryingAttempt,
   modules: RoundModules,
 ): Promise<WitnessQuorum> {
-  const { key, deadline, write, preferenceList: replicas } = plan;
+  const { key, opContext, write, preferenceList: replicas } = plan;
   const size = { replicas, needed: barrierNeeded(sizesOf(plan)) };
   // The tag tells this attempt from the others. Replicas note a query's timestamp, so this one sends none.
   const query = { key, idHash: write.identity.idHash, attempt: { tag, timestamp: NO_TIMESTAMP } };
   for (let tries = 0; ; tries++) {
     const quorum = new WitnessQuorum(size);
-    const options = { item: query, sharedKey: key, replicas, quorum, deadline };
+    const options = { item: query, sharedKey: key, replicas, quorum, opContext };
     const round = new Round({ phase: ANNOUNCED_QUERY, ...options });
     if ((await modules.engine.run(round)) === "met") return quorum;
     const pauseMs = PAUSES_MS[tries];
-    if (pauseMs === undefined || modules.clock.now() + pauseMs >= deadline.at) {
+    if (pauseMs === undefined || modules.clock.now() + pauseMs >= opContext.deadline.endsAt) {
       const { acked } = quorum;
       const { needed } = size;
       const failure = round.describeFailure({ acked, needed }, "confirmed the retry");

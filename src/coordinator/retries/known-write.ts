@@ -102,7 +102,7 @@ async function fetchRecord(
   { timestamp, holders }: { readonly timestamp: HlcTimestamp; readonly holders: readonly NodeId[] },
   modules: RoundModules,
 ): Promise<KvRecord> {
-  const { key, deadline } = plan;
+  const { key, opContext } = plan;
   const tally = new Tally({ replicas: holders, needed: 1 });
   let record: KvRecord | undefined;
   const quorum = {
@@ -115,7 +115,7 @@ async function fetchRecord(
     },
     verdict: () => tally.verdict(),
   };
-  const options = { item: key, sharedKey: key, replicas: holders, first: 1, quorum, deadline };
+  const options = { item: key, sharedKey: key, replicas: holders, first: 1, quorum, opContext };
   await modules.engine.run(new Round({ phase: fetchPhase(), ...options }));
   if (record !== undefined) return record;
   throw writeFailure(plan, {

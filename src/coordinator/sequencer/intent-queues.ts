@@ -23,13 +23,6 @@ import type { StepModules } from "../intents/steps.ts";
 import { blockersOf, type LockState } from "../../core/version/strong/intent-list.ts";
 import { IntentQueue, type Waiter } from "./intent-queue.ts";
 
-// As in Percolator, a transaction locks each of its keys with a pending intent, which is stored in the key's record. It
-// commits by replacing the intent on one of them, its primary key, with a commit record, which is also an `Intent`.
-// `blockersOf` says which intents an operation must wait for.
-//
-// The coordinator is the node that has the client's request. It sends each step of a transaction, such as `lock`, to
-// the key's proposer.
-
 /**
  * After this long, the proposer responds with `locked`, and the coordinator asks again. It is below the time after
  * which the failure detector suspects a silent node.
@@ -64,7 +57,7 @@ interface Place {
 /**
  * Queues the operations that find an intent on their key, at the key's proposer. They wait without holding the
  * proposer's lock for the key, because the step that releases the intent needs that. `IntentQueue` has their order.
- * A waiter that finds an overdue intent ends the transaction that placed it.
+ * `blockersOf` says which intents an operation must wait for. A waiter that finds an overdue one ends its transaction.
  *
  * The queues affect only order and latency, so they can live in memory. The proposer's `operationsMax` limits their
  * length.

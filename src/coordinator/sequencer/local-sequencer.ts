@@ -11,7 +11,7 @@ import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Sequencer, Sequencers } from "../../ports/sequencer.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { OperationLog, type OperationLogOptions } from "../admission/operation-log.ts";
-import { Deadline } from "../engine/deadline.ts";
+import { OperationContext } from "../engine/operation-context.ts";
 import { IntentQueues } from "./intent-queues.ts";
 import { KeyLocks } from "./key-locks.ts";
 import { lockKey } from "./lock-key.ts";
@@ -131,16 +131,16 @@ export class LocalSequencer implements Sequencer {
     }
     const now = clock.now();
     if (deadline <= now) return onResponse({ kind: "refused", reason: "expired" });
-    const own = new Deadline(clock, deadline - now, deadline - now, span);
+    const own = new OperationContext(clock, deadline - now, deadline - now, span);
     own.batch = batch;
-    if (request.origin instanceof Deadline) own.parent = request.origin;
+    if (request.origin instanceof OperationContext) own.parent = request.origin;
     void this.#serve(request, own, onResponse);
   }
 
   /** Runs an admitted request. It responds only after this call has returned, and never rejects. */
   async #serve(
     request: SequencerRequest,
-    deadline: Deadline,
+    opContext: OperationContext,
     onResponse: OnResponse<SequencerResponse>,
   ): Promise<void> {
     const { running } = this.#modules;
@@ -149,22 +149,22 @@ export class LocalSequencer implements Sequencer {
     const cohort = running.begin();
     let value: SequencerResponse;
     try {
-      value = await runRequest(request, deadline, this.#stages, this.#modules);
+      value = await runRequest(request, opContext, this.#stages, this.#modules);
     } catch (error) {
-      value = { kind: "failed", error: this.#asKvError(error, deadline) };
+      value = { kind: "failed", error: this.#asKvError(error, opContext) };
     }
     running.end(cohort);
     this.#inflight.add(bucket, -1);
     try {
-      this.#logEnd(request, deadline, value);
+      this.#logEnd(request, opContext, value);
       onResponse({ kind: "ok", value });
     } catch (error) {
-      this.#logBug(error, deadline);
+      this.#logBug(error, opContext);
     }
     if (this.#inflight.total === 0) this.#onIdle();
   }
 
-  #logEnd(request: SequencerRequest, deadline: Deadline, value: SequencerResponse): void {
+  #logEnd(request: SequencerRequest, opContext: OperationContext, value: SequencerResponse): void {
     const { clock, clusterConfig } = this.#modules;
     const bucket = bucketOfRecordKey(request.key);
     this.#log.ended({
@@ -173,23 +173,22 @@ export class LocalSequencer implements Sequencer {
       mode: clusterConfig().buckets.get(bucket)?.mode,
       key: request.key,
       request: { bucket },
-      durationMs: clock.now() - deadline.begunAt,
-      deadline,
+      durationMs: clock.now() - opContext.deadline.begunAt,
+      opContext,
       error: value.kind === "failed" ? value.error : undefined,
     });
   }
 
-  #logBug(error: unknown, { span }: Deadline): void {
+  #logBug(error: unknown, { span }: OperationContext): void {
     this.#modules.telemetry.log.error({ err: error, ...traceFields(span) }, "bug");
   }
 
-  #asKvError(error: unknown, deadline: Deadline): KvError {
+  #asKvError(error: unknown, opContext: OperationContext): KvError {
     if (error instanceof KvError) return error;
-    const { replicas } = this.#modules;
-    this.#logBug(error, deadline);
+    this.#logBug(error, opContext);
     return new KvError(
       "internal",
-      `the operation failed unexpectedly on node '${replicas.self}', which orders the writes of this key; search that node's log for the message 'bug'`,
+      `the operation failed unexpectedly on node '${this.#modules.replicas.self}', which orders the writes of this key; search that node's log for the message 'bug'`,
     );
   }
 
@@ -199,15 +198,7 @@ export class LocalSequencer implements Sequencer {
     onResponse: OnGroupResponse<SequencerResponse>,
     span?: Span,
   ): void {
-    const sequence: Sequencer["sequence"] = (request, until, onKey, keySpan) =>
-      this.sequence(
-        request,
-        until,
-        onKey,
-        keySpan,
-        request.step === undefined ? requests : undefined,
-      );
-    sequenceEach({ sequence }, { requests, deadline, span }, this.#modules.clock, onResponse);
+    sequenceEach(this, { requests, deadline, span }, this.#modules.clock, onResponse);
   }
 
   sequenceStreamed(
@@ -231,11 +222,11 @@ export class LocalSequencer implements Sequencer {
     inboundFence: () => HlcTimestamp,
   ): Promise<void> {
     if (this.#isStopping) throw notSequenced(plan, "is stopping");
-    const { locks } = this.#stages;
+    const { endsAt } = plan.opContext.deadline;
     const { startBy, unlock } = await lockKey(
       plan,
-      plan.deadline.endsAt,
-      locks,
+      endsAt,
+      this.#stages.locks,
       this.#modules.clock,
     );
     const batch = mirroredRegister(register, inboundFence);

@@ -24,7 +24,7 @@ export function lockKey(
   locks: KeyLocks,
   clock: Clock,
 ): HeldLock | Promise<HeldLock> {
-  const unlock = locks.take(plan.keyId, { halfAt: startBy, until: plan.deadline.endsAt });
+  const unlock = locks.take(plan.keyId, { halfAt: startBy, until: plan.opContext.deadline.endsAt });
   return unlock instanceof Promise ? awaitLock(unlock, plan, clock) : { startBy, unlock };
 }
 
@@ -37,18 +37,18 @@ async function awaitLock(
   plan: SequencerPlan,
   clock: Clock,
 ): Promise<HeldLock> {
-  const { deadline } = plan;
+  const { opContext } = plan;
   const begun = clock.now();
   // `"turn"` only labels the wait in the log.
-  const unlock = await deadline.race(acquired, "turn");
+  const unlock = await opContext.race(acquired, "turn");
   if (typeof unlock !== "function") {
     // The wait has failed. A lock that is granted later is released at once.
     void acquired.then((lateUnlock) => lateUnlock?.());
     throw notSequenced(plan, KEY_BUSY);
   }
   const now = clock.now();
-  if (deadline.endsAt - now >= (now - begun) * LEFT_SHARE_MIN)
-    return { startBy: deadline.halfway(now), unlock };
+  if (opContext.deadline.endsAt - now >= (now - begun) * LEFT_SHARE_MIN)
+    return { startBy: opContext.deadline.halfway(now), unlock };
   unlock();
   throw notSequenced(plan, KEY_BUSY);
 }

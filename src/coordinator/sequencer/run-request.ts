@@ -2,12 +2,12 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { SequencerRequest, SequencerResponse } from "../../core/messages/sequencer.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
 import { routeOrWait, type GuardModules } from "../admission/config-guard.ts";
-import type { Deadline } from "../engine/deadline.ts";
+import type { OperationContext } from "../engine/operation-context.ts";
 import { checkPlan, type CheckModules } from "./check-plan.ts";
 import { LOCKED, type IntentQueues } from "./intent-queues.ts";
 import type { KeyLocks } from "./key-locks.ts";
 import { lockKey } from "./lock-key.ts";
-import { planOf } from "./sequencer-plan.ts";
+import { bucketOf, planOf, type SequencerPlan } from "./sequencer-plan.ts";
 import type { SiblingsSequencer } from "./siblings/siblings-sequencer.ts";
 import type { Combiner } from "./strong/combiner.ts";
 import type { WritePause } from "./write-pause.ts";
@@ -39,15 +39,16 @@ export interface RunModules extends GuardModules, CheckModules {
  */
 export async function runRequest(
   request: SequencerRequest,
-  deadline: Deadline,
+  opContext: OperationContext,
   { pause, intents, locks, siblings, combiner }: Stages,
   modules: RunModules,
 ): Promise<SequencerResponse> {
   const { clock, replicas, timestamps } = modules;
-  const planIn = (config: ClusterConfig): ReturnType<typeof planOf> => {
+  const { deadline } = opContext;
+  const planIn = (config: ClusterConfig): SequencerPlan => {
     // Starts early any disk write that assigning a timestamp may have to wait for.
     timestamps.prepare();
-    return planOf(request, deadline, config, replicas.self);
+    return planOf(request, bucketOf(request, config, replicas.self), config, opContext);
   };
 
   // 1. Wait while a backup pauses writes. The wait is brief, and the pause may outlast it.

@@ -57,7 +57,8 @@ export function sequenceEach(
         }
         onKey(response);
       };
-      sequencer.sequence(request, deadline, onEnd, at === 0 ? span : undefined);
+      const batch = request.step === undefined ? requests : undefined;
+      sequencer.sequence(request, deadline, onEnd, at === 0 ? span : undefined, batch);
     },
     (response) => {
       timer.cancel();

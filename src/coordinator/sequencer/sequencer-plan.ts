@@ -1,9 +1,8 @@
-import type { BucketProperties } from "../../core/buckets/bucket.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { dependsOnConfig, type ReplicaSet } from "../../core/layout/replica-set.ts";
+import { dependsOnConfig, type Bucket, type ReplicaSet } from "../../core/layout/replica-set.ts";
 import { USUAL_W, type SequencerRequest } from "../../core/messages/sequencer.ts";
 import { limitsOf, mirrorOfKey, type Mirror } from "../../core/mirror/mirror.ts";
 import { bucketOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
@@ -13,7 +12,7 @@ import { isLabelled } from "../../core/version/strong/lease-label.ts";
 import type { LeaseKind } from "../../core/version/strong/lease.ts";
 import type { ClientWrite } from "../../core/version/client-write.ts";
 import type { Instant } from "../../ports/clock.ts";
-import type { Deadline } from "../engine/deadline.ts";
+import type { OperationContext } from "../engine/operation-context.ts";
 import { writeFailure } from "../quorum/replicate.ts";
 import { bucketTtlFor, type WritePlan } from "../quorum/write-plan.ts";
 
@@ -21,30 +20,37 @@ import { bucketTtlFor, type WritePlan } from "../quorum/write-plan.ts";
 export interface SequencerPlan extends WritePlan, Pick<SequencerRequest, "action" | "step"> {
   /** The key as text, for use in Maps. */
   readonly keyId: string;
-  readonly properties: BucketProperties;
+  readonly properties: Bucket;
   /** Set if the bucket is replicated to or from another cluster. It may then be read-only, or just promoted. */
   readonly mirror: Mirror | undefined;
   /** The version of the cluster configuration from which this plan's bucket and replicas were taken. */
   readonly configVersion: number;
+  readonly needsLease: boolean;
 }
 
-/** @throws KvError `write-unavailable` if the configuration lacks the bucket */
+/** @throws KvError `write-unavailable` if this node has no bucket of that name with a sequencer */
+export function bucketOf(
+  { key, w, write }: SequencerRequest,
+  config: ClusterConfig,
+  self: NodeId,
+): Bucket {
+  const bucket = config.buckets.get(bucketOfRecordKey(key));
+  if (bucket !== undefined && bucket.mode !== "lww") return bucket;
+  // The coordinator knows the bucket. Either it is new and has not reached this node yet, or it was removed and the
+  // coordinator does not know that yet.
+  throw new KvError(
+    "write-unavailable",
+    `node '${self}', which orders the writes of this key, does not know the bucket, which was just created or removed; nothing was written`,
+    { needed: w, acked: 0, writeId: write.identity.writeId },
+  );
+}
+
 export function planOf(
   { action, key, write, w, step }: SequencerRequest,
-  deadline: Deadline,
-  { buckets, layout, mirrors, version }: ClusterConfig,
-  self: NodeId,
-): SequencerPlan & { readonly needsLease: boolean } {
-  const properties = buckets.get(bucketOfRecordKey(key));
-  if (properties === undefined || properties.mode === "lww") {
-    // The coordinator knows the bucket. Either it is new and has not reached this node yet, or it was removed and the
-    // coordinator does not know that yet.
-    throw new KvError(
-      "write-unavailable",
-      `node '${self}', which orders the writes of this key, does not know the bucket, which was just created or removed; nothing was written`,
-      { needed: w, acked: 0, writeId: write.identity.writeId },
-    );
-  }
+  properties: Bucket,
+  { layout, mirrors, version }: ClusterConfig,
+  opContext: OperationContext,
+): SequencerPlan {
   const replicas = layout.replicaSet(partitionOfRecordKey(key), properties);
   const needed = wOf({ w, action }, replicas);
   const bucketTtlSeconds = bucketTtlFor(write, properties);
@@ -57,7 +63,7 @@ export function planOf(
     preferenceList: replicas.list,
     extra: replicas.extra,
     w: needed,
-    deadline,
+    opContext,
     bucketTtlSeconds,
     leasing: hasTtl && properties.mode === "strong" ? leaseKindFor(write) : undefined,
     r: replicas.r,
@@ -93,8 +99,8 @@ function leaseKindFor({ condition, content }: ClientWrite): LeaseKind {
 }
 
 /** Called when a write starts. If it is too late for that, the write times out without sending anything. */
-export function checkStart({ deadline }: SequencerPlan, startBy: Instant): void {
-  if (deadline.isPast(startBy)) deadline.timeOut();
+export function checkStart({ opContext }: SequencerPlan, startBy: Instant): void {
+  if (opContext.isPast(startBy)) opContext.timeOut();
 }
 
 /**

@@ -18,7 +18,7 @@ type ContextOf = (
  * A client's read of an `lww` or `siblings` key: a quorum read that returns nothing older than its session has seen.
  */
 export async function readForClient(
-  { request, target, r, deadline, smallOnly }: ReadOperation,
+  { request, target, r, opContext, smallOnly }: ReadOperation,
   modules: ProtocolModules,
   contextOf?: ContextOf,
 ): Promise<ReadResult> {
@@ -26,7 +26,7 @@ export async function readForClient(
   const { key, epoch, preferenceList, extra, replicas } = target;
   const { w } = replicas;
   const readRepair = request.readRepair ?? target.properties.readRepair;
-  const plan = { key, preferenceList, extra, r, w, readRepair, deadline, smallOnly };
+  const plan = { key, preferenceList, extra, r, w, readRepair, opContext, smallOnly };
   const found = await (session === undefined ? read(plan, modules) : session.read(plan, modules));
   const { record, needed, acked } = found;
   const clock = modules.timestamps.latest(found.clock);

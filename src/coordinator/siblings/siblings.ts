@@ -53,7 +53,7 @@ async function repair(plan: WriteBackPlan, modules: ReadModules): Promise<KvReco
  * unreachable replica gets it in the next scrub pass.
  */
 export function dropExpired(
-  { key, preferenceList, deadline }: Pick<WriteBackPlan, "key" | "preferenceList" | "deadline">,
+  { key, preferenceList, opContext }: Pick<WriteBackPlan, "key" | "preferenceList" | "opContext">,
   record: SiblingsRecord,
   { clusterWatermark, replicas }: Pick<ReadModules, "clusterWatermark" | "replicas">,
 ): Promise<unknown> {
@@ -66,8 +66,10 @@ export function dropExpired(
   const write = { key, record: left, durability: "sync", purpose: "repair" } as const;
   const responses = preferenceList.map(
     (node) =>
-      new Promise((resolve) => replicas.of(node).write(write, deadline.at, resolve, deadline.span)),
+      new Promise((resolve) =>
+        replicas.of(node).write(write, opContext.deadline.endsAt, resolve, opContext.span),
+      ),
   );
   // The local replica ignores the deadline once it is writing, so enforce it here.
-  return deadline.race(Promise.all(responses), "drop expired");
+  return opContext.race(Promise.all(responses), "drop expired");
 }

@@ -30,7 +30,7 @@ export interface RegisterRead {
  * @throws KvError `read-unconfirmed`
  */
 export async function confirmRegister(
-  { key, preferenceList, extra, w, deadline, usesBucketW = true }: ConfirmPlan,
+  { key, preferenceList, extra, w, opContext, usesBucketW = true }: ConfirmPlan,
   modules: ProtocolModules,
   action: Exclude<SequencerAction, "write"> = "read",
 ): Promise<RegisterRead> {
@@ -44,7 +44,7 @@ export async function confirmRegister(
     preferenceList,
     extra,
     w,
-    deadline,
+    opContext,
     action,
     step: undefined,
     mode: "strong",

@@ -29,13 +29,13 @@ export async function read(
   operation: ReadOperation,
   modules: ProtocolModules,
 ): Promise<ReadResult> {
-  const { request, target, deadline } = operation;
+  const { request, target, opContext } = operation;
   // A strong read needs no session, but a client that sent a session token gets one back.
   const session = KeySession.of(request, target, modules);
   let found = await readRegister(operation, modules);
   const intent = asRegister(found.record)?.intents.find(locksKey);
   if (mayHideWrite(intent)) {
-    const limits = { until: deadline.endsAt, span: deadline.span };
+    const limits = { until: opContext.deadline.endsAt, span: opContext.span };
     const state = await releaseIfEnded(target.key, intent, limits, modules).catch(throwUnconfirmed);
     // One re-read is enough: this intent is gone by then, so any other belongs to a later transaction, and was placed
     // during this operation. The version under it was current at that moment, so returning it is linearizable.
@@ -52,11 +52,11 @@ export async function read(
  * queues behind all pending writes of the key.
  */
 async function readRegister(
-  { target, deadline, smallOnly }: ReadOperation,
+  { target, opContext, smallOnly }: ReadOperation,
   modules: ProtocolModules,
 ): Promise<RegisterRead> {
   const { key, preferenceList, extra, replicas } = target;
-  const plan = { key, preferenceList, extra, w: replicas.w, deadline };
+  const plan = { key, preferenceList, extra, w: replicas.w, opContext };
   const needed = acceptorsNeeded(plan);
   let earlier: RegisterQuorum | undefined;
   for (;;) {

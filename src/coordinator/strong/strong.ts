@@ -13,7 +13,7 @@ export const STRONG: Protocol = { read, write, repair };
  * and leaves the other replicas stale.
  */
 async function repair(
-  { key, preferenceList, extra, r, w, deadline }: WriteBackPlan,
+  { key, preferenceList, extra, r, w, opContext }: WriteBackPlan,
   modules: ProtocolModules,
 ): Promise<KvRecord | undefined> {
   // `r` is the number of replicas to repair, and `w` a majority. With N = 3, `r` = 3 and `w` = 2, the proposal must
@@ -22,7 +22,7 @@ async function repair(
   // - a rebalance is moving the partition (`extra > 0`). N may be changing, and this node may be at another stage of
   //   the rebalance than the proposer, so it does not know the size of the proposer's majority.
   const usesBucketW = r <= w || extra > 0;
-  const plan = { key, preferenceList, extra, w: Math.max(r, w), usesBucketW, deadline };
+  const plan = { key, preferenceList, extra, w: Math.max(r, w), usesBucketW, opContext };
   const { record } = await confirmRegister(plan, modules, "repair");
   return record;
 }

@@ -29,7 +29,7 @@ import type { Budgets } from "../admission/budgets.ts";
 import type { Admitted, Operation, Route, RoutedKey } from "../admission/operation.ts";
 import type { Batches } from "../batching/batches.ts";
 import type { ProtocolModules } from "../protocol.ts";
-import type { Deadline } from "../engine/deadline.ts";
+import type { OperationContext } from "../engine/operation-context.ts";
 import { targetOf } from "../target.ts";
 import type { Participant, TransactionPlan } from "./plan.ts";
 import { runTransaction, type RunModules } from "./run-transaction.ts";
@@ -103,10 +103,10 @@ export class Transactions {
     };
     try {
       const { timestamp, isRepeated } = await budgets.run(demand, (admitted) =>
-        admission.run(operationNow(), ({ keys }, deadline) => {
+        admission.run(operationNow(), ({ keys }, opContext) => {
           const remaining = admitted.values();
           const writes = requested.map((it) => it && stepWriteOf(remaining.next().value, sent));
-          return runTransaction(this.#planOf(keys, writes, deadline), this.#modules);
+          return runTransaction(this.#planOf(keys, writes, opContext), this.#modules);
         }),
       );
       const version = demand.writes.length > 0 ? { timestamp, writeId } : undefined;
@@ -143,10 +143,10 @@ export class Transactions {
     try {
       using _keys = await this.#queue.acquire({ size: checked.length, until, user });
       // The third read runs inside a transaction that locks the keys and writes nothing.
-      await admission.run(operationNow(), async (route, deadline) => {
+      await admission.run(operationNow(), async (route, opContext) => {
         // The buckets may have become read-only mirrors meanwhile.
         if (route.keys.length === 0) return await readAgain();
-        await runTransaction(this.#planOf(route.keys, [], deadline), this.#modules, readAgain);
+        await runTransaction(this.#planOf(route.keys, [], opContext), this.#modules, readAgain);
       });
     } catch (error) {
       throw asReadError(error);
@@ -209,9 +209,10 @@ export class Transactions {
   #planOf(
     placed: readonly Admitted<Placed>[],
     writes: readonly (ClientWrite | undefined)[],
-    deadline: Deadline,
+    opContext: OperationContext,
   ): TransactionPlan {
-    const { endsAt, span } = deadline;
+    const { span } = opContext;
+    const { endsAt } = opContext.deadline;
     const { clock, clusterConfig } = this.#modules;
     // All transactions wait for their keys in this order, which prevents deadlocks.
     const participants = placed
@@ -247,7 +248,7 @@ export class Transactions {
       locksUntil: clock.now() + (endsAt - clock.now()) * LOCKING_SHARE,
       until: endsAt,
       span,
-      parent: deadline,
+      parent: opContext,
     };
   }
 }

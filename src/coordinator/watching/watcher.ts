@@ -6,7 +6,7 @@ import type { Admission } from "../admission/admission.ts";
 import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
 import type { Watches } from "./watches.ts";
 import { KvError } from "../../core/errors.ts";
-import { Deadline } from "../engine/deadline.ts";
+import { OperationContext } from "../engine/operation-context.ts";
 
 /** Polling finds the changes that this node is not notified of: it is no replica of the key, or missed the write. */
 const READ_EVERY_MS = 1_000;
@@ -78,21 +78,21 @@ export class Watcher {
   ): Promise<ReadResult> {
     const { clock, watches } = this.#modules;
     const notifications = watches.begin(key);
-    const deadline = new Deadline(clock, timeoutMs);
+    const opContext = new OperationContext(clock, timeoutMs);
     let pauseMs = READ_EVERY_MS;
     let previous: ReadResult | undefined;
     try {
       for (;;) {
         // Reset before the read, because it may miss changes made while it runs.
         notifications.reset();
-        const found = await deadline.race(read(), "read");
+        const found = await opContext.race(read(), "read");
         if (found === "deadline") {
           // An earlier read found no change, which is a valid result.
           if (previous !== undefined) return previous;
           throw new KvError("read-timeout", "the read did not finish before the deadline");
         }
         previous = found;
-        const leftMs = deadline.at - clock.now() - LAST_READ_MS;
+        const leftMs = opContext.deadline.endsAt - clock.now() - LAST_READ_MS;
         // `isEnded`: the node is stopping.
         if (isChanged(found) || leftMs <= 0 || watches.isEnded) return found;
         const isNotified = await notifications.wait(clock, Math.min(leftMs, pauseMs));
@@ -100,7 +100,6 @@ export class Watcher {
         pauseMs = isNotified ? READ_AGAIN_MS : Math.min(2 * pauseMs, READ_EVERY_MS);
       }
     } finally {
-      deadline.cancel();
       notifications.end();
     }
   }

@@ -12,8 +12,7 @@ import { isRepair, REPAIR, type Condition } from "../version/strong/condition.ts
 import type { StrongRecord } from "../version/strong/strong-record.ts";
 import type { Update, WriteEffects } from "../version/update.ts";
 import { ttlMsOf, type Content } from "../version/version.ts";
-import type { ClientWrite } from "../version/client-write.ts";
-import { writeIdentity } from "../version/write-identity.ts";
+import { clientWriteOf, type ClientWrite, type WriteFields } from "../version/client-write.ts";
 import { errorBytes, parseError, parseJson } from "./error.ts";
 import { lastRegister } from "./vote.ts";
 import type { LockState } from "../version/strong/intent-list.ts";
@@ -42,7 +41,7 @@ export interface SequencerRequest {
    * update are then only staged, until the commit.
    */
   readonly step?: Step | undefined;
-  /** The coordinator's `Deadline`, for its log line. It is not sent, so only a sequencer on the same node has it. */
+  /** The coordinator's `OperationContext`, for its log line. It is not sent, so only a local sequencer has it. */
   readonly origin?: object;
 }
 
@@ -166,14 +165,8 @@ function flagsOf(
   );
 }
 
-function secondFlagsOf({
-  sentAfter,
-  isRetry,
-  mustNotGrow,
-  keepTtl,
-  expiresBy,
-  isPermanent,
-}: ClientWrite): number {
+function secondFlagsOf(write: ClientWrite): number {
+  const { sentAfter, isRetry, mustNotGrow, keepTtl, expiresBy, isPermanent } = write;
   return (
     (sentAfter === undefined ? 0 : SECOND_FLAG_SENT_AFTER) |
     (sentAfter !== undefined && isRetry ? SECOND_FLAG_RETRY : 0) |
@@ -211,31 +204,18 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   let content: Content | undefined;
   if (flags & FLAG_NO_CONTENT) reader.finish();
   else content = { value: copyBytes(reader.rest()), contentType, contentEncoding };
-  const durability = flags & FLAG_ASYNC ? "async" : "sync";
+  // Most steps carry no write, so its hashes need not be computed.
+  const isBare = flags === (FLAG_NO_CONTENT | FLAG_EFFECTS) && !hasSecondFlags && !update;
+  if (isBare && writeId === NO_WRITE.identity.writeId)
+    return { action, key, write: NO_WRITE, w, step };
   const keepTtl = secondFlags & SECOND_FLAG_KEEP_TTL ? true : undefined;
   const isPermanent = secondFlags & SECOND_FLAG_PERMANENT ? true : undefined;
-  const isBare =
-    writeId === NO_WRITE.identity.writeId &&
-    (content ?? ttlSeconds ?? keepTtl ?? update) === undefined;
-  const identity = isBare
-    ? NO_WRITE.identity
-    : writeIdentity({ writeId, content, ttlSeconds, keepTtl, isPermanent, update });
-  // In the order of `clientWriteOf`, so that V8 gives both the same shape.
-  const write: ClientWrite = {
-    content,
-    update,
-    ttlSeconds,
-    keepTtl,
-    isPermanent,
-    expiresBy,
-    mustNotGrow: secondFlags & SECOND_FLAG_MUST_NOT_GROW ? true : undefined,
-    durability,
-    context,
-    condition,
-    sentAfter,
-    isRetry: sentAfter !== undefined && (secondFlags & SECOND_FLAG_RETRY) !== 0,
-    identity,
-  };
+  const mustNotGrow = secondFlags & SECOND_FLAG_MUST_NOT_GROW ? true : undefined;
+  const fields = { content, update, ttlSeconds, keepTtl, isPermanent, expiresBy, mustNotGrow };
+  const durability = flags & FLAG_ASYNC ? "async" : "sync";
+  const isRetry = sentAfter !== undefined && (secondFlags & SECOND_FLAG_RETRY) !== 0;
+  const attempt = { durability, context, condition, sentAfter, isRetry } as const;
+  const write = clientWriteOf(writeId, fields satisfies WriteFields, attempt);
   return { action, key, write, w, step };
 }
 

@@ -2,26 +2,21 @@ import { NO_TIMESTAMP } from "../hlc.ts";
 import { WAITING_VALUE_BYTES_MAX } from "../buckets/bucket.ts";
 import type { ReserveWrite } from "../limits/free-space.ts";
 import { keyOfRecordKey, type RecordKey } from "../record-key.ts";
+import type { ClientWrite } from "../version/client-write.ts";
 import { newestListed } from "../version/recent-writes.ts";
 import type { KvRecord } from "../version/record.ts";
-import { isConditional, type Condition } from "../version/strong/condition.ts";
+import { isConditional } from "../version/strong/condition.ts";
 import { isLabelled } from "../version/strong/lease-label.ts";
 import { isLease, kindOfLease, renewsLease, touchKeepsLease } from "../version/strong/lease.ts";
-import type { Update } from "../version/update.ts";
-import type { Content, Version } from "../version/version.ts";
+import type { Version } from "../version/version.ts";
 import { stagedIn } from "../version/strong/intent-list.ts";
 
 // Which writes are still accepted when a disk or a bucket's quota is full. Clients must be able to free space, so
 // deletes pass. So do small leases, because a consumer may have to take a lock before it can delete.
 
 /** The parts of a client's write that decide whether it passes. A delete has neither `content` nor `update`. */
-export interface RequestedWrite {
-  readonly content: Content | undefined;
-  readonly update?: Update | undefined;
-  readonly condition?: Condition | undefined;
-  readonly ttlSeconds: number | undefined;
-  readonly keepTtl?: boolean | undefined;
-}
+export type RequestedWrite = Pick<ClientWrite, "content" | "ttlSeconds"> &
+  Partial<Pick<ClientWrite, "update" | "condition" | "keepTtl">>;
 
 /**
  * Classifies a request at its coordinator.

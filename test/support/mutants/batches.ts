@@ -35,7 +35,7 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/engine/fan-out",
     find: "const own = responseAt(response, at);",
     replace:
-      "const own = this.phase.name === 'read' && round.deadline.batch === undefined ? ((this.#scheduler.responses ??= {})[[message.node, message.isDigest, round.item].join()] ??= responseAt(response, at)) : responseAt(response, at);",
+      "const own = this.phase.name === 'read' && round.opContext.batch === undefined ? ((this.#scheduler.responses ??= {})[[message.node, message.isDigest, round.item].join()] ??= responseAt(response, at)) : responseAt(response, at);",
   },
   "group-ignores-known-write": {
     breaks: "a retried write of a group is applied again although a replica knows its write id",
@@ -45,7 +45,7 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
     checkers: ["one-effect"],
     file: "src/coordinator/lww/write",
     find: "if (witnesses.length > 0)",
-    replace: "if (witnesses.length > 0 && plan.deadline.batch === undefined)",
+    replace: "if (witnesses.length > 0 && plan.opContext.batch === undefined)",
   },
   "group-shares-first-timestamp": {
     breaks: "every key of a group is ordered after the newest timestamp of the first key",
@@ -56,6 +56,6 @@ export const BATCHES: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/lww/write",
     find: "recordAbove(plan, query, assigned)",
     replace:
-      "recordAbove(plan, { newest: (plan.deadline.newest ??= query.newest), recent: query.recent }, assigned)",
+      "recordAbove(plan, { newest: (plan.opContext.newest ??= query.newest), recent: query.recent }, assigned)",
   },
 };

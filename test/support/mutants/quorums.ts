@@ -56,9 +56,9 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     first: 4,
     checkers: ["regular", "monotonic-reads"],
     file: "src/coordinator/quorum/quorum-read",
-    find: "const { key, deadline, preferenceList: replicas, until } = plan;",
+    find: "const { key, opContext, preferenceList: replicas, until } = plan;",
     replace:
-      "const near = plan.preferenceList.filter((node) => modules.replicas.isPrompt(node)); const order = near.length === 0 ? plan.preferenceList : near; plan = { ...plan, r: Math.min(plan.r, order.length) }; const { key, deadline, preferenceList: replicas, until } = plan;",
+      "const near = plan.preferenceList.filter((node) => modules.replicas.isPrompt(node)); const order = near.length === 0 ? plan.preferenceList : near; plan = { ...plan, r: Math.min(plan.r, order.length) }; const { key, opContext, preferenceList: replicas, until } = plan;",
   },
   "digests-always-agree": {
     breaks: "a digest says only that there is a record, so a read returns the first one",

@@ -272,13 +272,13 @@ async function readLocalRecord(
   until: Instant,
   { replicas }: WriteModules,
 ): Promise<SiblingsRecord | undefined> {
-  const { deadline, key } = plan;
+  const { opContext, key } = plan;
   // A cache hit responds synchronously, and then needs no race against the deadline.
   let cached: ReplicaResponse<ReadResponse> | undefined;
   const read = new Promise<ReplicaResponse<ReadResponse>>((resolve) => {
     replicas.of(replicas.self).read(key, until, (response) => resolve((cached = response)));
   });
-  const response = cached ?? (await deadline.race(read, "own record", until));
+  const response = cached ?? (await opContext.race(read, "own record", until));
   if (response === "deadline") throw notSequenced(plan, reasonText("deadline"));
   if (response.kind !== "ok") throw notSequenced(plan, reasonText(response.reason));
   const { record } = response.value;

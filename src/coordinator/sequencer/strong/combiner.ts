@@ -118,8 +118,8 @@ export class Combiner {
     // A group waits by its leader's deadline, and proposes by the latest one, so the deadlines must be similar.
     // Otherwise an operation with a short timeout, such as a lock's renewal, could fail too late to try another
     // replica, or be applied long after its client gave up.
-    const { endsAt } = plan.deadline;
-    const spreadMs = Math.abs(endsAt - leader.deadline.endsAt);
+    const { endsAt } = plan.opContext.deadline;
+    const spreadMs = Math.abs(endsAt - leader.opContext.deadline.endsAt);
     return spreadMs <= (endsAt - this.#modules.clock.now()) * DEADLINE_SPREAD_MAX;
   }
 
@@ -142,9 +142,10 @@ export class Combiner {
         );
         const plans = members.map(({ plan }) => plan);
         // The proposal runs on the latest deadline, so that one client's short timeout does not fail the others.
-        const plan = plans.reduce((a, b) => (b.deadline.endsAt > a.deadline.endsAt ? b : a));
+        const plan = plans.reduce(withLaterDeadline);
         const { clock, proposer } = this.#modules;
-        const startBy = plan === leader ? lock.startBy : plan.deadline.halfway(clock.now());
+        const startBy =
+          plan === leader ? lock.startBy : plan.opContext.deadline.halfway(clock.now());
         responses = await proposer.propose(plan, this.#batchOf(plans), startBy);
       } finally {
         lock.unlock();
@@ -178,12 +179,12 @@ export class Combiner {
     startBy: Instant,
   ): void {
     members.forEach(({ plan, resolve }, at) => {
-      const { action, deadline, step } = plan;
+      const { action, opContext, step } = plan;
       const response = responses[at];
       assert(response !== undefined, "every member of a batch has a response");
       const isFailedRead = response.kind === "failed" && action === "read" && step === undefined;
-      const until = plan === leader ? startBy : deadline.endsAt;
-      resolve(isFailedRead && writes > 0 && !deadline.isPast(until) ? "retry-alone" : response);
+      const until = plan === leader ? startBy : opContext.deadline.endsAt;
+      resolve(isFailedRead && writes > 0 && !opContext.isPast(until) ? "retry-alone" : response);
     });
   }
 
@@ -201,7 +202,7 @@ export class Combiner {
     if (open.get(group.leader.keyId) === group) open.delete(group.leader.keyId);
     if (group.members.length === 1) return;
     group.members = group.members.filter(({ plan, resolve }) => {
-      if (plan === group.leader || !plan.deadline.isPast(plan.deadline.endsAt)) return true;
+      if (plan === group.leader || !plan.opContext.isPast()) return true;
       resolve({ kind: "failed", error: notSequenced(plan, KEY_BUSY) });
       return false;
     });
@@ -219,6 +220,10 @@ function isCombinable(plan: SequencerPlan): boolean {
   if (isOptimistic(step)) return reserveWriteOf(plan.write) === undefined;
   if (step !== undefined) return step.kind !== "reject" && claimOf(step) !== "exclusive";
   return plan.write.condition === undefined || !isIncrement(plan);
+}
+
+function withLaterDeadline(a: SequencerPlan, b: SequencerPlan): SequencerPlan {
+  return b.opContext.deadline.endsAt > a.opContext.deadline.endsAt ? b : a;
 }
 
 function isWrite({ action, step }: SequencerPlan): boolean {

@@ -265,7 +265,7 @@ export class Proposal {
     if (buggify("pause-before-write")) await sleep(clock, BUGGIFY_PAUSE_MS);
 
     checkStart(this.#plan, this.#until);
-    this.#until = this.#plan.deadline.endsAt;
+    this.#until = this.#plan.opContext.deadline.endsAt;
     const round = this.#roundOf(request);
     if ((await engine.run(round)) !== "met") return this.#lose(round);
     const { record } = request;
@@ -341,7 +341,7 @@ export class Proposal {
 
   /** It is met if a majority votes in favour. */
   #roundOf(request: VoteRequest): VoteRound {
-    const { deadline, key, preferenceList: replicas } = this.#plan;
+    const { opContext, key, preferenceList: replicas } = this.#plan;
     const quorum = new VoteQuorum({ replicas, needed: acceptorsNeeded(this.#plan) });
     return new Round({
       phase: request.kind === "promise" ? PREPARE : ACCEPT,
@@ -352,7 +352,7 @@ export class Proposal {
       bytes: request.kind === "accept" ? request.record.bytes.length : 0,
       replicas,
       quorum,
-      deadline,
+      opContext,
       until: this.#until,
     });
   }

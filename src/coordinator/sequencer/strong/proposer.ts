@@ -109,8 +109,7 @@ export class Proposer {
    * promise changes it.
    */
   async #isStillDecided(plan: SequencerPlan, last: PrePromised, until: Instant): Promise<boolean> {
-    const { key, preferenceList, extra, w, deadline } = plan;
-    const round = registerRound({ key, preferenceList, extra, w, deadline, until });
+    const round = registerRound({ ...plan, until });
     const end = await this.#modules.engine.run(round);
     return end === "met" && digestOf(round.quorum.decided.record) === last.record.digest;
   }

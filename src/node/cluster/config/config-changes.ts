@@ -1,4 +1,4 @@
-import { Deadline } from "../../../coordinator/engine/deadline.ts";
+import { OperationContext } from "../../../coordinator/engine/operation-context.ts";
 import { awaitsLowerW } from "../../../core/buckets/quorum-transition.ts";
 import { KvError } from "../../../core/errors.ts";
 import type { NodeId } from "../../../core/ids.ts";
@@ -66,17 +66,15 @@ export class ConfigChanges {
 
   /** Applies the caller's timeout. A hanging disk blocks the change itself, but must not block the caller. */
   async #withTimeout(change: Promise<ClusterConfig>, timeoutMs: number): Promise<ClusterConfig> {
-    const deadline = new Deadline(this.#modules.clock, timeoutMs);
-    try {
-      const changed = await deadline.race(change, "change");
-      if (changed !== "deadline") return changed;
-      throw new KvError(
-        "change-unknown",
-        "the configuration change timed out; it may still take effect",
-      );
-    } finally {
-      deadline.cancel();
-    }
+    const changed = await new OperationContext(this.#modules.clock, timeoutMs).race(
+      change,
+      "change",
+    );
+    if (changed !== "deadline") return changed;
+    throw new KvError(
+      "change-unknown",
+      "the configuration change timed out; it may still take effect",
+    );
   }
 
   /**

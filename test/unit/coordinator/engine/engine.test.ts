@@ -1,7 +1,7 @@
 // The engine with a stub phase, whose items are numbers. Each round has the replicas n1 (local) and n2, and needs both.
 
 import { expect, test } from "vitest";
-import { Deadline } from "../../../../src/coordinator/engine/deadline.ts";
+import { OperationContext } from "../../../../src/coordinator/engine/operation-context.ts";
 import { Engine } from "../../../../src/coordinator/engine/engine.ts";
 import type { Phase, Recipient } from "../../../../src/coordinator/engine/phase.ts";
 import { Round, type RoundEnd } from "../../../../src/coordinator/engine/round.ts";
@@ -78,8 +78,8 @@ class Fixture {
     batch,
     span,
   }: RoundSettings): Promise<RoundEnd> {
-    const deadline = new Deadline(this.#clock, timeoutMs, timeoutMs, span);
-    deadline.batch = batch;
+    const opContext = new OperationContext(this.#clock, timeoutMs, timeoutMs, span);
+    opContext.batch = batch;
     const replicas = [PEER, LOCAL];
     const round = new Round({
       phase: this.#phase,
@@ -88,7 +88,7 @@ class Fixture {
       bytes,
       replicas,
       quorum: new WriteQuorum({ replicas, needed: 2 }),
-      deadline,
+      opContext,
     });
     return this.#engine.run(round);
   }

@@ -1,7 +1,7 @@
 // The sequencer is the replica that creates a key's new versions. It must store each one itself.
 
 import { expect, test } from "vitest";
-import { Deadline } from "../../../../src/coordinator/engine/deadline.ts";
+import { OperationContext } from "../../../../src/coordinator/engine/operation-context.ts";
 import { Engine } from "../../../../src/coordinator/engine/engine.ts";
 import { replicate } from "../../../../src/coordinator/quorum/replicate.ts";
 import type { ReplicaResponse } from "../../../../src/core/response.ts";
@@ -51,7 +51,7 @@ test("the replica that creates a version stores it locally first, so it has a co
       preferenceList: IDS.toReversed(),
       extra: 0,
       w: 3,
-      deadline: new Deadline(clock, 1_000),
+      opContext: new OperationContext(clock, 1_000),
     },
     {
       record: encodeRecord(key, version, recentOf(timestamp, identity)),

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { Deadline } from "../../../../src/coordinator/engine/deadline.ts";
+import { OperationContext } from "../../../../src/coordinator/engine/operation-context.ts";
 import { dropExpired } from "../../../../src/coordinator/siblings/siblings.ts";
 import { EMPTY_BYTES, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../../../src/core/hlc.ts";
@@ -34,8 +34,8 @@ test("removing expired siblings stops at the deadline if a replica never respond
   let writes = 0;
   const unresponsive = { write: () => void (writes += 1) } as unknown as ReturnType<Replicas["of"]>;
   const replicas = { of: () => unresponsive } as unknown as Replicas;
-  const deadline = new Deadline(time.clock(), 100);
-  const plan = { key, preferenceList: [parseNodeId("n1")], deadline };
+  const opContext = new OperationContext(time.clock(), 100);
+  const plan = { key, preferenceList: [parseNodeId("n1")], opContext };
   // The sibling expired at 2 ms, below the GC watermark, so the record is rewritten without it.
   const dropped = dropExpired(plan, record, {
     clusterWatermark: () => timestampOfMs(1_000),

@@ -2,7 +2,7 @@
 // preempted write whose id may have been evicted must fail as unknown instead of being applied twice.
 
 import { describe, expect, test } from "vitest";
-import { Deadline } from "../../../../../src/coordinator/engine/deadline.ts";
+import { OperationContext } from "../../../../../src/coordinator/engine/operation-context.ts";
 import type { SequencerPlan } from "../../../../../src/coordinator/sequencer/sequencer-plan.ts";
 import { Engine } from "../../../../../src/coordinator/engine/engine.ts";
 import {
@@ -233,7 +233,7 @@ class ProposerFixture implements Replicas {
 
   async put(id: string, condition?: Condition): Promise<SequencerResponse> {
     const content = { value: utf8(id), contentType: undefined, contentEncoding: undefined };
-    const deadline = new Deadline(this.#clock, TIMEOUT_MS);
+    const opContext = new OperationContext(this.#clock, TIMEOUT_MS);
     const plan: SequencerPlan = {
       key: KEY,
       write: clientWriteOf(parseWriteId(id), { content }, { ...PLAIN_ATTEMPT, condition }),
@@ -241,7 +241,7 @@ class ProposerFixture implements Replicas {
       preferenceList: IDS,
       extra: 0,
       w: 2,
-      deadline,
+      opContext,
       bucketTtlSeconds: undefined,
       leasing: undefined,
       r: 2,
@@ -250,11 +250,12 @@ class ProposerFixture implements Replicas {
       keyId: "k",
       properties: newBucket({ mode: "strong" }, IDS.length),
       mirror: undefined,
+      needsLease: true,
       configVersion: this.configVersion,
     };
     const batch = new WriteBatch([plan], this.#modules);
     const [response] = await this.time.settled(
-      this.#proposer.propose(plan, batch, deadline.halfway(deadline.begunAt)),
+      this.#proposer.propose(plan, batch, opContext.deadline.halfway(opContext.deadline.begunAt)),
     );
     if (response === undefined) throw new Error("the write has no response");
     if (response.kind === "failed") throw response.error;

@@ -1,18 +1,18 @@
-// `new Deadline(clock, ms)` is an operation's timeout. `race(promise, phase)` also records how long
+// `new OperationContext(clock, ms)` is an operation's timeout. `race(promise, phase)` also records how long
 // the named phase took.
 import { describe, expect, test } from "vitest";
-import { Deadline } from "../../../../src/coordinator/engine/deadline.ts";
+import { OperationContext } from "../../../../src/coordinator/engine/operation-context.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
-describe("Deadline.race", () => {
+describe("race", () => {
   test("returns the promise's result or 'deadline', whichever comes first", async () => {
     const time = new VirtualTime({ drain });
-    const deadline = new Deadline(time.clock(), 10);
-    expect(await deadline.race(Promise.resolve("in time"), "soon")).toBe("in time");
-    const never = deadline.race(new Promise<string>(() => {}), "never");
+    const opContext = new OperationContext(time.clock(), 10);
+    expect(await opContext.race(Promise.resolve("in time"), "soon")).toBe("in time");
+    const never = opContext.race(new Promise<string>(() => {}), "never");
     expect(await time.settled(never)).toBe("deadline");
-    expect(deadline.phases()).toEqual([
+    expect(opContext.phases()).toEqual([
       { phase: "soon", ms: 0 },
       { phase: "never", ms: 10 },
     ]);
@@ -20,12 +20,12 @@ describe("Deadline.race", () => {
 
   test("a rejection after the deadline does not become an unhandled rejection", async () => {
     const time = new VirtualTime({ drain });
-    const deadline = new Deadline(time.clock(), 10);
+    const opContext = new OperationContext(time.clock(), 10);
     await time.advance(20);
     const unhandled: unknown[] = [];
     const note = (reason: unknown): void => void unhandled.push(reason);
     process.on("unhandledRejection", note);
-    expect(await deadline.race(Promise.reject(new Error("late")), "late")).toBe("deadline");
+    expect(await opContext.race(Promise.reject(new Error("late")), "late")).toBe("deadline");
     await drain();
     process.off("unhandledRejection", note);
     expect(unhandled).toEqual([]);
@@ -34,10 +34,14 @@ describe("Deadline.race", () => {
 
 test("a wait with a limit of its own ends then, and leaves the operation no further time", async () => {
   const time = new VirtualTime({ drain });
-  const deadline = new Deadline(time.clock(), 10);
+  const opContext = new OperationContext(time.clock(), 10);
   await time.advance(2);
-  const never = deadline.race(new Promise<string>(() => {}), "never", deadline.halfway(time.now()));
+  const never = opContext.race(
+    new Promise<string>(() => {}),
+    "never",
+    opContext.deadline.halfway(time.now()),
+  );
   expect(await time.settled(never)).toBe("deadline");
   expect(time.now()).toBe(6);
-  expect(await deadline.race(Promise.resolve("at once"), "next")).toBe("deadline");
+  expect(await opContext.race(Promise.resolve("at once"), "next")).toBe("deadline");
 });
