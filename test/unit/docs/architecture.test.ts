@@ -30,7 +30,7 @@ function linesIn(folder: string): number {
 
 test("docs/contribute/architecture.md gives the size of every layer, and of a node's six parts", () => {
   const nodeParts = readdirSync("src/node")
-    .filter((name) => !["background", "main.ts"].includes(name))
+    .filter((name) => !["background", "main.ts", "process"].includes(name))
     .map((name) => `node/${name}`);
   expect(SIZES.map(({ part }) => part).toSorted()).toEqual(
     [...readdirSync("src"), ...nodeParts].toSorted(),
