@@ -216,6 +216,8 @@ export interface ChangesRequest extends Traced {
   readonly waitMs: number;
   readonly timeoutMs: number | undefined;
   readonly withValues: boolean;
+  /** Whether the client has closed its connection, so that it should wait neither for a change nor in a queue. */
+  readonly hasLeft?: () => boolean;
 }
 
 /**

@@ -12,7 +12,7 @@ import type { Instant } from "../../ports/clock.ts";
 import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
 import type { ClusterModules } from "../../ports/base-modules.ts";
 import type { Admission } from "../admission/admission.ts";
-import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
+import { ConcurrencyLimit, OVERLOAD_RETRY_AFTER_MS } from "../admission/concurrency-limit.ts";
 import type { Route } from "../admission/operation.ts";
 import type { ReadValuesModules } from "../batching/read-values.ts";
 import { propertiesOf } from "../target.ts";
@@ -54,6 +54,8 @@ const CATCH_UP: PageQueueOptions = {
   pauseMsMax: 1_000,
   waitShare: 1 / 5,
 };
+/** The part of its timeout that a request may spend in the queues. The rest is for building its page. */
+const QUEUE_SHARE = 3 / 4;
 /** How long to wait for an unreachable member to restart before the feed continues without it. */
 const RESTART_MS_MAX = 60_000;
 /** Safety margin for nodes that disagree on which tombstones have been garbage-collected. */
@@ -127,15 +129,20 @@ export class ChangeFeed {
 
   /** Long polling: builds pages until one has changes, or the subscriber is up to date and its `waitMs` is over. */
   async #subscribe(request: ChangesRequest): Promise<ChangesResult> {
-    const { clock, isEnding, subscribers } = this.#modules;
-    const { bucket, prefix, waitMs } = request;
+    const { admission, clock, isEnding, subscribers } = this.#modules;
+    const { bucket, prefix, timeoutMs, waitMs } = request;
     const until = clock.now() + waitMs;
+    // A client that sets no timeout prefers waiting to failing.
+    const queueMs =
+      timeoutMs === undefined ? Infinity : QUEUE_SHARE * admission.timeoutMs(timeoutMs);
+    const queueUntil = Math.max(until, clock.now() + queueMs);
     const notifications = subscribers.begin({ bucket, prefix });
     let { since } = request;
     // For a request without a cursor: the position before its first page, from which the subscriber resumes if it has
     // applied only part of the response.
     let startCursor: string | undefined;
     let isBehind = false;
+    let result: ChangesResult | undefined;
     try {
       for (;;) {
         // Reset before reading the logs, because the read may miss changes made while it runs.
@@ -143,24 +150,39 @@ export class ChangeFeed {
         const isSnapshot = since === undefined || (since !== "now" && isSnapshotCursor(since));
         const next = { ...request, since };
         const isCatchingUp: boolean = isSnapshot || isBehind || this.#catchUp.hasEqual(next);
-        const page: ChangesResult = await (isCatchingUp ? this.#catchUp : this.#live).respond(next);
+        const queue: PageQueue = isCatchingUp ? this.#catchUp : this.#live;
+        const page: ChangesResult | undefined = await queue.respond(next, queueUntil);
+        if (page === undefined) return result ?? this.#refuse();
         startCursor ??= page.startCursor;
         // Subscribers that share a page return the same object, which is then encoded once.
-        const result = startCursor === page.startCursor ? page : { ...page, startCursor };
+        result = startCursor === page.startCursor ? page : { ...page, startCursor };
         const leftMs = until - clock.now();
         if (result.changes.length > 0 || isEnding()) return result;
         if (result.isCurrent && leftMs <= 0) return result;
+        // An empty page that has moved the cursor is progress, which the client must get before it gives up.
+        const isOver = clock.now() >= queueUntil || request.hasLeft?.() === true;
+        if (isOver && (result.isCurrent || result.cursor !== since)) return result;
         since = result.cursor;
         isBehind = !result.isCurrent && !isSnapshot;
         if (!result.isCurrent) continue;
         // Up to date, so wait. The tailers poll the other members' logs, and notify this subscriber of changes there.
         this.#tailers.ensurePolling(bucket);
         // On a timeout, changes that the tailers have not polled yet are delivered with the client's next request.
-        if (!(await notifications.wait(clock, leftMs))) return result;
+        const isNotified = await notifications.wait(clock, leftMs);
+        if (!isNotified || request.hasLeft?.() === true) return result;
       }
     } finally {
       notifications.end();
     }
+  }
+
+  #refuse(): never {
+    this.#modules.telemetry.metrics.refused.with("feedQueueMs").add();
+    throw new KvError(
+      "overloaded",
+      "timed out in the queue behind other change feed subscribers; retry with the same cursor, which keeps its place",
+      { retryAfterMs: OVERLOAD_RETRY_AFTER_MS },
+    );
   }
 
   /** Admits one page as a client operation. */

@@ -1,12 +1,22 @@
+import { assert } from "../../core/assert.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
-import { sleep, type Clock, type Instant } from "../../ports/clock.ts";
+import { sleep, type Clock, type Instant, type Timer } from "../../ports/clock.ts";
 import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
 import type { Admission } from "../admission/admission.ts";
 import { Cohort, type BuiltPage } from "./cohort.ts";
 import { Gathering } from "./gathering.ts";
+import { Places } from "./places.ts";
+
+/**
+ * Every request may wait this long, even after its timeout. So may one whose client has closed the connection, because
+ * that may be a half-close, after which the client still reads.
+ */
+const WAIT_MS_MIN = 100;
+/** The part of its wait after which a request gets no page that would probably end after its deadline. */
+const FRESH_SHARE = 1 / 4;
 
 export interface PageQueueOptions {
   /** The most entries that a page requests from one log. */
@@ -30,9 +40,13 @@ interface PageQueueModules {
   readonly build: (request: ChangesRequest, opts: { isShared: boolean }) => Promise<BuiltPage>;
 }
 
-interface Waiter extends PromiseWithResolvers<ChangesResult> {
+interface Waiter extends PromiseWithResolvers<ChangesResult | undefined> {
   readonly request: ChangesRequest;
   readonly arrivedAt: Instant;
+  readonly place: ReturnType<Places["take"]>;
+  /** When it leaves the queue, unless its page is being built. */
+  readonly until: Instant;
+  readonly timer: Timer | undefined;
   /** How long one pause of its feed may hold it back. */
   readonly patienceMs: number;
   /** A page is being built for it, so it needs no turn. */
@@ -49,12 +63,23 @@ interface Feed {
   readonly waiters: Set<Waiter>;
   readonly gathering: Gathering;
   isQueued: boolean;
+  /** When its latest turn ended. */
+  turnEndedAt: Instant;
+}
+
+/** A feed that waits for a turn. */
+interface Queued {
+  readonly feed: Feed;
+  readonly since: Instant;
 }
 
 /**
  * Decides when change feed pages are built, and for whom. Feeds take turns, fairly among users. A turn builds one page
  * for the feed's oldest request and its {@link Cohort}, so the work grows with the number of distant positions, not
  * with the number of subscribers. Those that shared a page continue from the same cursor.
+ *
+ * No page is built for a request that has timed out, or whose client has left. Its cursor keeps its place ({@link
+ * Places}), so the next request with that cursor counts as having waited all along.
  *
  * Invariant: a page serves only requests that arrived before it was started. Say that a page reads version 1 of k, and
  * a subscriber then gets version 2 from another node. If that page served its next request, version 1 would follow 2.
@@ -63,6 +88,11 @@ export class PageQueue {
   readonly #options: PageQueueOptions;
   readonly #modules: PageQueueModules;
   readonly #feeds = new Map<string, Feed>();
+  /** Each user's feeds that wait for a turn, the longest waiting first. */
+  readonly #queued = new Map<string | undefined, Queued[]>();
+  readonly #places = new Places();
+  /** How long the latest page took. */
+  #pageMs = 0;
   /** Semaphores that count pages and turns, not bytes. */
   readonly #pages: ByteBudget;
   readonly #turns: ByteBudget;
@@ -81,8 +111,11 @@ export class PageQueue {
     return false;
   }
 
-  /** @throws KvError the error of the request's page */
-  respond(request: ChangesRequest): Promise<ChangesResult> {
+  /**
+   * @returns undefined if the request has had no turn by `deadline`, or its client has left
+   * @throws KvError the error of the request's page
+   */
+  respond(request: ChangesRequest, deadline: Instant): Promise<ChangesResult | undefined> {
     const { user } = request;
     const id = feedIdOf(request);
     const { pauseMsMax, waitShare } = this.#options;
@@ -93,41 +126,65 @@ export class PageQueue {
       waiters: new Set<Waiter>(),
       gathering: new Gathering(pauseMsMax, clock, () => this.#advance(feed)),
       isQueued: false,
+      turnEndedAt: -Infinity,
     }));
     const arrivedAt = clock.now();
-    const result = Promise.withResolvers<ChangesResult>();
-    const patienceMs = Math.max(pauseMsMax, waitShare * request.waitMs);
-    feed.waiters.add({
-      ...result,
+    const until = Math.max(deadline, arrivedAt + WAIT_MS_MIN);
+    const onTimeout = (): void => {
+      if (!waiter.isBuilding) dismiss(feed, waiter);
+    };
+    const waiter: Waiter = {
+      ...Promise.withResolvers<ChangesResult | undefined>(),
       request,
       arrivedAt,
-      patienceMs,
+      place: this.#places.take(`${id} ${request.since}`, arrivedAt),
+      until,
+      timer: until === Infinity ? undefined : clock.after(until - arrivedAt, onTimeout),
+      patienceMs: Math.max(pauseMsMax, waitShare * request.waitMs),
       isBuilding: false,
       hadTurn: false,
-    });
-    feed.gathering.onRequest(patienceMs);
+    };
+    feed.waiters.add(waiter);
+    feed.gathering.onRequest(waiter.patienceMs);
     this.#advance(feed);
-    return result.promise;
+    return waiter.promise;
   }
 
   /** Queues the feed if it needs a turn, and forgets it once it has no requests. */
   #advance(feed: Feed): void {
     if (feed.isQueued || feed.gathering.isPaused) return;
     if (feed.waiters.size === 0 && this.#feeds.get(feed.id) === feed) this.#feeds.delete(feed.id);
-    if (nextOf(feed) === undefined) return;
+    const next = nextOf(feed);
+    if (next === undefined) return;
     feed.isQueued = true;
-    void this.#takeTurn(feed).finally(() => {
+    // A feed that has just had a turn goes to the back, however old its other requests are.
+    const since = Math.max(next.place.since, feed.turnEndedAt);
+    const queued = this.#queued.getOrInsertComputed(feed.user, () => []);
+    queued.splice(queued.findLastIndex((other) => other.since <= since) + 1, 0, { feed, since });
+    void this.#awaitTurn(feed.user);
+  }
+
+  /** Runs once for each queued feed. The semaphores choose the user, whose longest waiting feed gets the turn. */
+  async #awaitTurn(user: string | undefined): Promise<void> {
+    await acquire(this.#pages, user);
+    await acquire(this.#turns, user);
+    const queued = this.#queued.get(user);
+    const feed = queued?.shift()?.feed;
+    assert(feed !== undefined, "each wait for a turn has a queued feed");
+    if (queued?.length === 0) this.#queued.delete(user);
+    try {
+      await this.#takeTurn(feed);
+    } finally {
       feed.isQueued = false;
+      feed.turnEndedAt = this.#modules.clock.now();
       this.#advance(feed);
-    });
+    }
   }
 
   async #takeTurn(feed: Feed): Promise<void> {
     const { turnMsMax, pauseMsMax } = this.#options;
     const { admission, clock } = this.#modules;
     const { user } = feed;
-    await acquire(this.#pages, user);
-    await acquire(this.#turns, user);
     // Requests that have already arrived, or that the same change has woken, join the page.
     await new Promise<void>((resolve) => clock.soon(resolve));
     const startedAt = clock.now();
@@ -135,6 +192,7 @@ export class PageQueue {
     const timer = clock.after(turnMsMax, () => overdue.resolve(undefined));
     const page = this.#serve(feed).then((served) => {
       const tookMs = clock.now() - startedAt;
+      if (served > 0) this.#pageMs = tookMs;
       timer.cancel();
       this.#pages.leave(1, user);
       feed.gathering.onPage(served, tookMs, patienceOf(feed));
@@ -150,8 +208,9 @@ export class PageQueue {
 
   /** Builds one page. @returns how many requests it has served */
   async #serve(feed: Feed): Promise<number> {
+    this.#dismissUnwanted(feed);
     const first = nextOf(feed);
-    // An overdue page has served them meanwhile.
+    // They have left, or an overdue page has served them meanwhile.
     if (first === undefined) return 0;
     const { admission, build, clock, clusterConfig } = this.#modules;
     const { request } = first;
@@ -169,7 +228,7 @@ export class PageQueue {
       const built = await build({ ...request, since: cohort.since }, { isShared });
       for (const waiter of members) {
         const result = cohort.resultFor(waiter.request.since, built);
-        if (result === undefined || !feed.waiters.delete(waiter)) continue;
+        if (result === undefined || !this.#release(feed, waiter)) continue;
         waiter.resolve(result);
         served += 1;
       }
@@ -180,13 +239,40 @@ export class PageQueue {
         const { since, timeoutMs } = waiter.request;
         const isLate = clock.now() - waiter.arrivedAt >= admission.timeoutMs(timeoutMs);
         if (since !== cohort.since && !(isTransient && isLate)) continue;
-        feed.waiters.delete(waiter);
-        waiter.reject(error);
+        if (this.#release(feed, waiter)) waiter.reject(error);
       }
     }
     for (const waiter of owners) waiter.isBuilding = false;
+    this.#dismissUnwanted(feed);
     return served;
   }
+
+  #dismissUnwanted(feed: Feed): void {
+    const now = this.#modules.clock.now();
+    for (const waiter of feed.waiters) {
+      const { arrivedAt, isBuilding, request, until } = waiter;
+      const hasLeft = now - arrivedAt >= WAIT_MS_MIN && request.hasLeft?.() === true;
+      // On a starved node, pages outlast the part of the timeout that is left for them. The retry has all of it.
+      const isFresh = now - arrivedAt < Math.max(WAIT_MS_MIN, FRESH_SHARE * (until - arrivedAt));
+      const isLate = !isFresh && now + this.#pageMs >= until;
+      if (!isBuilding && (hasLeft || isLate)) dismiss(feed, waiter);
+    }
+  }
+
+  /** Removes a request that has had its page, and gives up its place. @returns false if it has left already */
+  #release(feed: Feed, waiter: Waiter): boolean {
+    if (!feed.waiters.delete(waiter)) return false;
+    waiter.timer?.cancel();
+    this.#places.release(waiter.place.id);
+    return true;
+  }
+}
+
+/** Ends a request without a page. Its cursor keeps its place. */
+function dismiss(feed: Feed, waiter: Waiter): void {
+  feed.waiters.delete(waiter);
+  waiter.timer?.cancel();
+  waiter.resolve(undefined);
 }
 
 /** A page runs as its user, so users never share one. */
@@ -199,8 +285,12 @@ function patienceOf({ waiters }: Feed): number {
 }
 
 function nextOf({ waiters }: Feed): Waiter | undefined {
-  for (const waiter of waiters) if (!waiter.isBuilding) return waiter;
-  return undefined;
+  let oldest: Waiter | undefined;
+  for (const waiter of waiters) {
+    if (!waiter.isBuilding && waiter.place.since < (oldest?.place.since ?? Infinity))
+      oldest = waiter;
+  }
+  return oldest;
 }
 
 async function acquire(semaphore: ByteBudget, user: string | undefined): Promise<void> {

@@ -32,7 +32,8 @@ export async function handleChanges(exchange: Exchange, modules: RouteModules): 
   const parameters = parseQuery(query, isStream ? "stream" : "changes");
   const { prefix = EMPTY_BYTES, since, limit = LIST_LIMIT_MAX, values: withValues } = parameters;
   const traced = { requestId, traceparent, span, user };
-  const requested = { ...traced, bucket, prefix, since, limit, withValues };
+  const hasLeft = (): boolean => exchange.hasClientClosed;
+  const requested = { ...traced, bucket, prefix, since, limit, withValues, hasLeft };
   if (isStream) return streamChanges(exchange, requested, modules);
   exchange.access.charge(1);
   const { operations, requestTimeoutMaxMs } = modules;

@@ -4,6 +4,7 @@
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
+import type { KvError } from "../../../../src/core/errors.ts";
 import { decodeRequest, type PeerRequest } from "../../../../src/core/messages/request.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { ChangesResult } from "../../../../src/ports/operations.ts";
@@ -308,6 +309,62 @@ describe("subscribers that are behind and cannot share pages", () => {
     expect(cluster.time.now() - startedAt).toBeLessThan(2_000);
     await cluster.run(hanging);
   });
+
+  /** Requests for different pages of a snapshot, of which each takes 52 ms. */
+  async function openSnapshot(feeds: "one feed" | "a feed each") {
+    const cluster = await open();
+    await write(cluster, names("k", 21));
+    const requests: ChangesOptions[] = [];
+    for (let limit = 1; limit <= 20; limit++) {
+      const { cursor: since } = await cluster.run(cluster.node(1).changes({ limit }));
+      requests.push({ since, limit: feeds === "one feed" ? 100 : 100 + limit });
+    }
+    const pages = { built: 0 };
+    cluster.deliveryPolicy = (message) => {
+      if (requestOf(message)?.kind !== "list") return [1];
+      if (message.to === cluster.node(2).id) pages.built += 1;
+      return [51];
+    };
+    return { cluster, n1: cluster.node(1), pages, requests };
+  }
+
+  test.each([
+    ["have too little time left", { timeoutMs: 200 }, 2],
+    ["have left", { hasLeft: () => true }, 2],
+  ])("get no page once they %s", async (_, ending, served) => {
+    const { cluster, n1, pages, requests } = await openSnapshot("one feed");
+    const codes = requests.map((request) =>
+      n1.changes({ ...request, ...ending }).then(
+        () => "served",
+        ({ code }: KvError) => code,
+      ),
+    );
+    expect(await cluster.run(Promise.all(codes))).toEqual(
+      requests.map((_request, at) => (at < served ? "served" : "overloaded")),
+    );
+    await cluster.time.advance(2_000);
+    expect(pages.built).toBe(served);
+  });
+
+  test.each(["one feed", "a feed each"] as const)(
+    "keep their place when they ask again after a timeout (%s)",
+    async (feeds) => {
+      const { cluster, n1, requests } = await openSnapshot(feeds);
+      const [impatient, ...others] = requests;
+      const ahead = others.slice(0, 4).map((request) => n1.changes(request));
+      await cluster.time.advance(1);
+      const timedOut = n1.changes({ ...impatient, timeoutMs: 140 });
+      await cluster.time.advance(1);
+      const behind = others.slice(4).map((request) => n1.changes(request));
+      expect((await cluster.errorOf(timedOut)).code).toBe("overloaded");
+      // Its turn passes meanwhile.
+      await cluster.time.advance(200);
+      const startedAt = cluster.time.now();
+      await cluster.run(n1.changes(impatient));
+      expect(cluster.time.now() - startedAt).toBeLessThanOrEqual(2 * 52);
+      await cluster.run(Promise.all([...ahead, ...behind]));
+    },
+  );
 
   test("do not delay a subscriber that is up to date", async () => {
     const cluster = await open();
