@@ -719,11 +719,15 @@ paths:
         change, in its current state; this includes deletes and expiries. Changes to different keys are not ordered,
         and of several changes in quick succession only the last may appear. A cursor is valid at every node.
 
+        While some partitions have no quorum, a request with a cursor gets the changes of the others, marked `partial`.
+        A long poll returns as soon as that begins or ends. Without `wait`, a request after a partial response gets
+        `read-unavailable` if there is no further change.
+
         With `Accept: text/event-stream`, the response is an endless stream of server-sent events, and `limit`, `wait`
         and `timeout` are not allowed. The data of each event is one item of `changes`. A `current` event means that
-        the subscriber has caught up, and a `problem` event says why the stream ends. A temporary failure is sent as a
-        `problem` event with status 200 even at the start, because any other status closes an `EventSource`
-        permanently.
+        the subscriber has caught up, a `partial` event that some partitions are missing until the next `current`, and
+        a `problem` event says why the stream ends. A temporary failure is sent as a `problem` event with status 200
+        even at the start, because any other status closes an `EventSource` permanently.
       parameters:
         - $ref: "#/components/parameters/Prefix"
         - $ref: "#/components/parameters/Since"
@@ -3685,6 +3689,9 @@ components:
           description: Only for a request without `since`. The cursor before these changes, to resume from if only some of them were applied.
           type: string
         current: { description: The subscriber has caught up., type: boolean }
+        partial:
+          description: Some partitions have no quorum, so `current` is false. Later responses have their changes.
+          const: true
     Buckets:
       type: object
       required: [documentVersion, buckets, removed]

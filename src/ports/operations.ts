@@ -216,6 +216,8 @@ export interface ChangesRequest extends Traced {
   readonly waitMs: number;
   readonly timeoutMs: number | undefined;
   readonly withValues: boolean;
+  /** While some partitions have no quorum, the changes of the others are better than an error. */
+  readonly acceptsPartial?: boolean;
   /** Whether the client has closed its connection, so that it should wait neither for a change nor in a queue. */
   readonly hasLeft?: () => boolean;
 }
@@ -239,6 +241,11 @@ export interface ChangesResult {
   readonly startCursor?: string | undefined;
   /** Nothing else had changed when the request began. */
   readonly isCurrent: boolean;
+  /**
+   * Set if the page lacks the changes of partitions whose replicas are unavailable. It is then not current, and later
+   * pages have them. `isAtEnd`: no other change is left.
+   */
+  readonly partial?: { readonly isAtEnd: boolean } | undefined;
 }
 
 /** One operation of a batch. Only the batch as a whole has a timeout. */

@@ -13,7 +13,11 @@ import { MEMBERS_MAX } from "../../src/core/layout/member-change.ts";
  * The longest request that a subscriber has to send: in a snapshot, with the longest prefix. By default the cluster is
  * replacing all of its members, so both the old and the new ones are in the cursor.
  */
-export function longestChangesRequest({ members = 2 * MEMBERS_MAX, idLength = 31 } = {}): {
+export function longestChangesRequest({
+  members = 2 * MEMBERS_MAX,
+  idLength = 31,
+  isPartial = false,
+} = {}): {
   readonly target: string;
   readonly cursor: string;
 } {
@@ -23,12 +27,14 @@ export function longestChangesRequest({ members = 2 * MEMBERS_MAX, idLength = 31
     parseNodeId(`${at}`.padStart(idLength, "n")),
   );
   const clusterConfig = { finalisation: { release: "0.11.0", identity: "0".repeat(16) } };
+  const positions = new Map(ids.map((id) => [id, { directory: "0".repeat(16), number: 1 }]));
   const cursor = cursorText(
     { feed: { bucket, prefix }, clusterConfig, members: ids },
     {
       since: 1,
       deliveredUpTo: NO_TIMESTAMP,
-      members: new Map(ids.map((id) => [id, { directory: "0".repeat(16), number: 1 }])),
+      members: positions,
+      partial: isPartial ? { ahead: positions, skipped: new Set() } : undefined,
       snapshot: { deliveredUpTo: NO_TIMESTAMP, after: prefix, hasCopy: true },
     },
   );

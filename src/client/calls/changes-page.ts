@@ -42,6 +42,8 @@ export interface ChangesPage<Item extends Change = Change> {
   readonly startCursor?: string | undefined;
   /** The subscriber has caught up: there were no further changes when the nodes were queried. */
   readonly isCurrent: boolean;
+  /** Some partitions have no quorum, so the page is not current. Later pages have their changes. */
+  readonly isPartial?: true | undefined;
 }
 
 /** @param options with `waitMs` the call is a long poll, and uses the separate connection pool for watches */
@@ -116,7 +118,9 @@ function interpretPage(
   if (known.length < changes.length) return refusalOf(response);
   const startCursor = page && textIn(page, "startCursor");
   const isCurrent = page?.get("current") === true;
-  return {
-    value: { changes: known, cursor, ...(startCursor !== undefined && { startCursor }), isCurrent },
+  const optional = {
+    ...(startCursor !== undefined && { startCursor }),
+    ...(page?.get("partial") === true && { isPartial: true as const }),
   };
+  return { value: { changes: known, cursor, ...optional, isCurrent } };
 }

@@ -1,10 +1,11 @@
 import {
   cursorTooOld,
+  isPartialCursor,
   isSnapshotCursor,
   parseCursor,
   type ChangeCursor,
 } from "../../core/changes/change-cursor.ts";
-import { KvError } from "../../core/errors.ts";
+import { hasCode, KvError } from "../../core/errors.ts";
 import { timestampOfMs } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
@@ -19,7 +20,9 @@ import { propertiesOf } from "../target.ts";
 import { canContinueSnapshot, logEndCursor, snapshotCursor, snapshotPage } from "./snapshot.ts";
 import { ChangeValues } from "./change-values.ts";
 import type { WaitingSubscribers } from "./waiting-subscribers.ts";
+import { partialPage } from "./partial-page.ts";
 import {
+  partitionsLostWith,
   planOf,
   type ChangesModules,
   type ChangesPage,
@@ -56,6 +59,8 @@ const CATCH_UP: PageQueueOptions = {
 };
 /** The part of its timeout that a request may spend in the queues. The rest is for building its page. */
 const QUEUE_SHARE = 3 / 4;
+/** How often a long poll on a partial feed tries again. Nothing notifies it of the end of a resync. */
+const PARTIAL_RETRY_MS = 2_000;
 /** How long to wait for an unreachable member to restart before the feed continues without it. */
 const RESTART_MS_MAX = 60_000;
 /** Safety margin for nodes that disagree on which tombstones have been garbage-collected. */
@@ -85,6 +90,9 @@ interface ChangeFeedModules extends ChangesModules, ReadValuesModules, ClusterMo
  * k without logging it, so a page from their logs would skip k for ever. Instead too few logs count, and the subscriber
  * gets a new snapshot, with tombstones for the keys that it must delete. If some of those may have been
  * garbage-collected, it gets `cursor-too-old`.
+ *
+ * While some partitions have too few logs, a subscriber gets partial pages with the changes of the others
+ * (`partial-page.ts`). They keep the invariant, and are never current.
  *
  * Requests wait in one of two queues (`PageQueue`), so that catching up delays neither other requests nor subscribers
  * that are up to date. A cursor does not show how far behind it is. So a request starts in the live queue, and moves to
@@ -138,6 +146,7 @@ export class ChangeFeed {
     const queueUntil = Math.max(until, clock.now() + queueMs);
     const notifications = subscribers.begin({ bucket, prefix });
     let { since } = request;
+    const wasPartial = since !== undefined && since !== "now" && isPartialCursor(since);
     // For a request without a cursor: the position before its first page, from which the subscriber resumes if it has
     // applied only part of the response.
     let startCursor: string | undefined;
@@ -158,18 +167,25 @@ export class ChangeFeed {
         result = startCursor === page.startCursor ? page : { ...page, startCursor };
         const leftMs = until - clock.now();
         if (result.changes.length > 0 || isEnding()) return result;
-        if (result.isCurrent && leftMs <= 0) return result;
+        const isPartial = result.partial !== undefined;
+        const isAtEnd: boolean = result.isCurrent || result.partial?.isAtEnd === true;
+        // That the feed has become partial, or complete again, is news too.
+        if (isAtEnd && isPartial !== wasPartial) return result;
+        // A client that reads until it is current would request empty pages in a busy loop.
+        if (isAtEnd && isPartial && waitMs === 0) throw onlyPartial();
+        if (isAtEnd && leftMs <= 0) return result;
         // An empty page that has moved the cursor is progress, which the client must get before it gives up.
         const isOver = clock.now() >= queueUntil || request.hasLeft?.() === true;
-        if (isOver && (result.isCurrent || result.cursor !== since)) return result;
+        if (isOver && (isAtEnd || result.cursor !== since)) return result;
         since = result.cursor;
-        isBehind = !result.isCurrent && !isSnapshot;
-        if (!result.isCurrent) continue;
+        isBehind = !isAtEnd && !isSnapshot;
+        if (!isAtEnd) continue;
         // Up to date, so wait. The tailers poll the other members' logs, and notify this subscriber of changes there.
         this.#tailers.ensurePolling(bucket);
         // On a timeout, changes that the tailers have not polled yet are delivered with the client's next request.
-        const isNotified = await notifications.wait(clock, leftMs);
-        if (!isNotified || request.hasLeft?.() === true) return result;
+        const pauseMs = isPartial ? Math.min(leftMs, PARTIAL_RETRY_MS) : leftMs;
+        const isDue = (await notifications.wait(clock, pauseMs)) || pauseMs < leftMs;
+        if (!isDue || request.hasLeft?.() === true) return result;
       }
     } finally {
       notifications.end();
@@ -191,7 +207,7 @@ export class ChangeFeed {
     reading: Pick<ChangesPlan, "entriesMax" | "isShared">,
   ): Promise<BuiltPage> {
     const { admission, clusterConfig } = this.#modules;
-    const { bucket, limit, timeoutMs, withValues } = request;
+    const { acceptsPartial, bucket, limit, timeoutMs, withValues } = request;
     const route = (config: ClusterConfig): Route => {
       const { mode } = propertiesOf(config, bucket);
       checkReadable(config, bucket);
@@ -203,7 +219,7 @@ export class ChangeFeed {
       const addValues: ChangesPlan["addValues"] = async (changes) =>
         withValues ? this.#values.add(changes, request, admission.timeoutMs(timeoutMs)) : changes;
       const bounds = { feed, limit, deadline: deadline.endsAt, addValues };
-      const plan = { ...planOf(clusterConfig(), bounds), ...reading, withValues };
+      const plan = { ...planOf(clusterConfig(), bounds), ...reading, acceptsPartial, withValues };
       return { page: await this.#pageAfter(request.since, plan), scope: plan };
     });
   }
@@ -225,7 +241,24 @@ export class ChangeFeed {
     // `since` is the configuration version that enabled the feed. It differs if, say, the feed was turned off and on.
     if (cursor.since !== plan.since)
       throw cursorTooOld("the bucket's change feed was interrupted after the cursor was issued");
-    return this.resume(cursor, plan);
+    return plan.acceptsPartial === true ? this.#bestPage(cursor, plan) : this.resume(cursor, plan);
+  }
+
+  /** A complete page if there is one, or else a partial one. */
+  async #bestPage(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
+    const { replicas } = this.#modules;
+    const silent = plan.members.filter((node) => replicas.witnessesSilence(replicas.self, node));
+    // A complete page would wait for these members until the deadline, and leave no time for a partial one.
+    if (partitionsLostWith(silent, plan) > 0)
+      return (await partialPage(cursor, plan, this.#modules)) ?? this.resume(cursor, plan);
+    try {
+      return await this.resume(cursor, plan);
+    } catch (error) {
+      if (!hasCode(error, "read-unavailable")) throw error;
+      const page = await partialPage(cursor, plan, this.#modules);
+      if (page === undefined) throw error;
+      return page;
+    }
   }
 
   /**
@@ -235,7 +268,9 @@ export class ChangeFeed {
    * @throws KvError `read-unavailable` if a new snapshot would not help, or if a member has been down for under a
    * minute and may only be restarting; `cursor-too-old`
    */
-  async resume(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
+  async resume(from: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
+    // A complete page goes back to the first entry that partial ones have skipped.
+    const cursor = { ...from, partial: undefined };
     const { snapshot, members } = cursor;
     if (snapshot?.hasCopy === true) this.#checkTombstonesKept(cursor, plan);
     // Partitions have moved away from the members in the cursor, so the snapshot must restart.
@@ -319,5 +354,11 @@ export class ChangeFeed {
 
 function unavailable(unresponsive: readonly NodeId[]): KvError {
   const detail = `too few members can serve the change feed (${unresponsive.join(", ")} cannot be reached)`;
+  return new KvError("read-unavailable", detail);
+}
+
+function onlyPartial(): KvError {
+  const detail =
+    "too few members can serve the change feed of some partitions, and the others have no further changes";
   return new KvError("read-unavailable", detail);
 }

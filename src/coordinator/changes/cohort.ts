@@ -1,5 +1,6 @@
 import {
   cursorText,
+  isPartialCursor,
   isSnapshotCursor,
   parseCursor,
   type ChangeCursor,
@@ -87,14 +88,15 @@ export class Cohort {
 }
 
 function resultOf(page: ChangesPage, scope: CursorScope): ChangesResult {
-  const { changes, cursor, start, isCurrent } = page;
+  const { changes, cursor, start, isCurrent, partial } = page;
   const startCursor = start && cursorText(scope, start);
-  return { changes, cursor: cursorText(scope, cursor), startCursor, isCurrent };
+  return { changes, cursor: cursorText(scope, cursor), startCursor, isCurrent, partial };
 }
 
-/** undefined unless the token is a valid cursor outside a snapshot. */
+/** undefined unless the token is a valid cursor that is neither partial nor in a snapshot. */
 function logCursorOf(scope: CursorScope, token: Token): ChangeCursor | undefined {
-  if (token === undefined || token === "now" || isSnapshotCursor(token)) return undefined;
+  if (token === undefined || token === "now") return undefined;
+  if (isSnapshotCursor(token) || isPartialCursor(token)) return undefined;
   try {
     return parseCursor(scope, token);
   } catch (error) {

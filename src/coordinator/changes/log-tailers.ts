@@ -4,6 +4,7 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { LogResponse, LogPosition, LogRequest } from "../../core/messages/changes.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
+import { partitionsLostWith, placementIn } from "./plan.ts";
 import { queryMembers } from "./query-members.ts";
 import type { WaitingSubscribers } from "./waiting-subscribers.ts";
 
@@ -42,8 +43,10 @@ export class LogTailers {
   async #run(bucket: BucketName): Promise<void> {
     const { clock, clusterConfig, subscribers, replicas } = this.#modules;
     const positions = new Map<NodeId, LogPosition>();
+    let lostPartitions = 0;
     while (subscribers.isAwaited(bucket)) {
-      const { buckets, layout } = clusterConfig();
+      const config = clusterConfig();
+      const { buckets, layout } = config;
       const since = buckets.get(bucket)?.changesSince;
       // The bucket was removed or its feed disabled: wake the subscribers so that they get the error.
       if (since === undefined) return subscribers.notify(bucket, undefined);
@@ -66,10 +69,18 @@ export class LogTailers {
       // log no longer reaches back. A member without a position is polled from the end of its log next time.
       for (const [node, { directory, entries, ended, through }] of responses) {
         for (const { key } of entries) subscribers.notify(bucket, key);
-        if (!ended) subscribers.notify(bucket, undefined);
+        // A poll from the end has passed whatever the member logged since the subscribers read its log.
+        if (!ended || !positions.has(node)) subscribers.notify(bucket, undefined);
         if (!ended || through === undefined) positions.delete(node);
         else positions.set(node, { directory, number: through });
       }
+      // Subscribers must learn that partitions have lost their quorum, or regained it, even if no key changes.
+      const down = layout
+        .others(replicas.self)
+        .filter((node) => !responses.has(node) && !replicas.isPrompt(node));
+      const lost = partitionsLostWith(down, placementIn(config, bucket));
+      if (lost !== lostPartitions) subscribers.notify(bucket, undefined);
+      lostPartitions = lost;
       await new Promise<void>((resolve) => void clock.after(POLL_INTERVAL_MS, resolve));
     }
   }

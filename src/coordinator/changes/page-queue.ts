@@ -276,8 +276,9 @@ function dismiss(feed: Feed, waiter: Waiter): void {
 }
 
 /** A page runs as its user, so users never share one. */
-function feedIdOf({ user, bucket, prefix, limit, withValues }: ChangesRequest): string {
-  return JSON.stringify([user, bucket, latin1Text(prefix), limit, withValues]);
+function feedIdOf(request: ChangesRequest): string {
+  const { user, bucket, prefix, limit, withValues, acceptsPartial } = request;
+  return JSON.stringify([user, bucket, latin1Text(prefix), limit, withValues, acceptsPartial]);
 }
 
 function patienceOf({ waiters }: Feed): number {

@@ -1,3 +1,4 @@
+import { logsNeeded } from "../../core/buckets/quorum-sizes.ts";
 import type { CursorScope, ChangeCursor } from "../../core/changes/change-cursor.ts";
 import type { LogSlice } from "../../core/changes/log-slice.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
@@ -8,7 +9,7 @@ import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import type { PlacedBucket } from "../../core/record-key.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import type { Change } from "../../ports/operations.ts";
+import type { Change, ChangesResult } from "../../ports/operations.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
 import { propertiesOf } from "../target.ts";
@@ -32,6 +33,8 @@ export interface ChangesPlan extends CursorScope {
   readonly entriesMax?: number;
   /** Subscribers with later cursors will take their parts of the page (`shared-page.ts`). */
   readonly isShared?: boolean;
+  /** If no complete page can be built, a partial one will do (`partial-page.ts`). */
+  readonly acceptsPartial?: boolean | undefined;
   /** The changes may keep the values that are at hand, which `addValues` then need not read. */
   readonly withValues?: boolean;
   /** Set if the bucket is replicated to or from another cluster. */
@@ -61,6 +64,7 @@ export interface ChangesPage {
   readonly start?: ChangeCursor | undefined;
   /** The page includes every change made before the coordinator began to build it. */
   readonly isCurrent: boolean;
+  readonly partial?: ChangesResult["partial"];
   /** In a client's page from the logs: the entries that it was built from. */
   readonly slices?: ReadonlyMap<NodeId, LogSlice>;
   /** Set if the page is empty because of `entriesMax`. For each long log, an entry after which it has many more. */
@@ -75,6 +79,20 @@ export interface PageAttempt {
   /** The members that were queried, and those of them that did not respond. */
   readonly queried: readonly NodeId[];
   readonly unresponsive: readonly NodeId[];
+}
+
+/** How many partitions have too few replicas for a page without these members. */
+export function partitionsLostWith(
+  down: readonly NodeId[],
+  { replicasOf }: Pick<ChangesPlan, "replicasOf">,
+): number {
+  let lost = 0;
+  for (let partition = 0; down.length > 0 && partition < PARTITION_COUNT; partition++) {
+    const replicas = replicasOf(partition);
+    const up = replicas.list.filter((node) => !down.includes(node));
+    if (up.length < logsNeeded(replicas)) lost += 1;
+  }
+  return lost;
 }
 
 /** Where a bucket is stored: the replicas of each partition, and all members among them. */

@@ -1,6 +1,11 @@
 import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
 import { uncoveredPartitions, type Coverage } from "../../core/changes/coverage.ts";
-import { sliceLogs, sliceBefore, type LogSlice } from "../../core/changes/log-slice.ts";
+import {
+  sliceLogs,
+  sliceBefore,
+  type LogSlice,
+  type SlicedLogs,
+} from "../../core/changes/log-slice.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
 import {
@@ -12,7 +17,7 @@ import {
 import { keyOfRecordKey } from "../../core/record-key.ts";
 import { queryLogs, isLogStarting } from "./query-members.ts";
 import { collectVersions } from "./collect-versions.ts";
-import type { ChangesModules, ChangesPlan, PageAttempt } from "./plan.ts";
+import type { ChangesModules, ChangesPage, ChangesPlan, PageAttempt } from "./plan.ts";
 import { readsUntil, resolveChanges } from "./resolve-changes.ts";
 import { bucketWatermark } from "../../core/mirror/mirror.ts";
 
@@ -45,9 +50,31 @@ export async function readLogs(
   const unresponsive = queried.filter((node) => !responses.has(node));
   if (uncoveredPartitions(plan.replicasOf, coverageOf(responses)).length > 0)
     return { page: undefined, queried, unresponsive };
-  const backlog = entriesMax < plan.limit ? backlogOf(responses) : [];
-  if (backlog.length > 0)
-    return { page: { changes: [], cursor, isCurrent: false, backlog }, queried, unresponsive };
+  const backlog = entriesMax < plan.limit ? backlogPage(cursor, responses) : undefined;
+  if (backlog !== undefined) return { page: backlog, queried, unresponsive };
+  const { changes, slices, consumed } = await changesIn(responses, plan, modules);
+  const isCurrent = [...consumed.values()].every(({ ended }) => ended);
+  const page = {
+    changes,
+    cursor: {
+      // The configuration version that enabled the bucket's feed.
+      since: plan.since,
+      deliveredUpTo:
+        isCurrent && watermark > cursor.deliveredUpTo ? watermark : cursor.deliveredUpTo,
+      members: positionsAfter(cursor, responses, consumed),
+    },
+    isCurrent,
+    slices,
+  };
+  return { page, queried, unresponsive };
+}
+
+/** @returns `slices`: the entries that the changes were built from; `consumed`: those that the cursor may pass */
+export async function changesIn(
+  responses: ReadonlyMap<NodeId, LogResponse>,
+  plan: ChangesPlan,
+  modules: ChangesModules,
+): Promise<Pick<ChangesPage, "changes"> & Record<"slices" | "consumed", SlicedLogs["slices"]>> {
   // A slice is the part of one member's log that fits into this page.
   const { slices, byKey } = sliceLogs(responses, plan.limit);
   const { replicaVersions, clock: highestClock } = await collectVersions(byKey, {
@@ -81,29 +108,20 @@ export async function readLogs(
     leftOut.size === 0
       ? slices
       : new Map([...slices].map(([node, slice]) => [node, sliceBefore(slice, leftOut)]));
-  const isCurrent = [...consumed.values()].every(({ ended }) => ended);
-  const page = {
-    changes,
-    cursor: {
-      // The configuration version that enabled the bucket's feed.
-      since: plan.since,
-      deliveredUpTo:
-        isCurrent && watermark > cursor.deliveredUpTo ? watermark : cursor.deliveredUpTo,
-      members: positionsAfter(cursor, responses, consumed),
-    },
-    isCurrent,
-    slices,
-  };
-  return { page, queried, unresponsive };
+  return { changes, slices, consumed };
 }
 
-/** The logs that continue after their responses, each with the number of the entry in the middle of its response. */
-function backlogOf(responses: ReadonlyMap<NodeId, LogResponse>): (readonly [NodeId, number])[] {
-  return [...responses].flatMap(([node, { entries, through, ended }]) =>
+/** The empty page that reports the logs that continue after their responses; undefined if none does. */
+export function backlogPage(
+  cursor: ChangeCursor,
+  responses: ReadonlyMap<NodeId, LogResponse>,
+): ChangesPage | undefined {
+  const backlog = [...responses].flatMap(([node, { entries, through, ended }]) =>
     ended || through === undefined
       ? []
       : [[node, entries[entries.length >> 1]?.number ?? through] as const],
   );
+  return backlog.length === 0 ? undefined : { changes: [], cursor, isCurrent: false, backlog };
 }
 
 /**
@@ -119,11 +137,13 @@ export function coverageOf(responses: ReadonlyMap<NodeId, LogResponse>): Coverag
 }
 
 /**
- * Requests every member's log from its position in the cursor. It stops waiting for slow members after `stragglerMs`,
+ * Requests every member's log from its position in the cursor, or its end. It stops waiting for slow members after `stragglerMs`,
  * provided that the responses satisfy `isEnough`: by default, that they cover all partitions.
  */
 export function requestLogs(
-  cursor: ChangeCursor,
+  cursor: Pick<ChangeCursor, "deliveredUpTo"> & {
+    readonly members: ChangeCursor["members"] | "end";
+  },
   { feed, since, replicasOf, members, deadline }: ChangesPlan,
   modules: ChangesModules,
   {
@@ -143,7 +163,7 @@ export function requestLogs(
       stragglerMs,
       deadline,
       send: (replica, node, onResponse) => {
-        const position = cursor.members.get(node);
+        const position = cursor.members === "end" ? "end" : cursor.members.get(node);
         replica.log({ ...request, position }, deadline, onResponse);
       },
       isEnough,

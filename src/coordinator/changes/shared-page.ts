@@ -21,7 +21,7 @@ export function partOfPage(page: ChangesPage, own: ChangeCursor): ChangesPage | 
     );
     return isBehind ? { changes: [], cursor: own, isCurrent: false } : undefined;
   }
-  // The logs could not serve the earlier cursor, and this is a snapshot.
+  // The logs could not serve the earlier cursor, and this is a snapshot or a partial page.
   if (slices === undefined) return undefined;
 
   const members = new Map(cursor.members);

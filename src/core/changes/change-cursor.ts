@@ -6,6 +6,11 @@ import { KvError } from "../errors.ts";
 import { isTimestamp, type HlcTimestamp } from "../hlc.ts";
 import { IDENTITY_BYTES, isNodeId, type BucketName, type Key, type NodeId } from "../ids.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";
+import {
+  BITMAP_BYTES,
+  partitionsInBitmap,
+  writePartitionBitmap,
+} from "../layout/partition-bitmap.ts";
 import type { LogPosition } from "../messages/changes.ts";
 
 // The cursor of a change feed, and its encoding for clients. Nodes keep no state for a subscriber, so the cursor holds
@@ -23,6 +28,15 @@ export interface ChangeCursor {
   readonly members: ReadonlyMap<NodeId, LogPosition>;
   /** Set while a snapshot is in progress. Changes made meanwhile are delivered after it. */
   readonly snapshot?: SnapshotProgress | undefined;
+  /** Set after a partial page. Dropping it is always safe, and only repeats changes. */
+  readonly partial?: PartialProgress | undefined;
+}
+
+/** How far partial pages have read beyond the positions in `members` (`partial-progress.ts`). */
+export interface PartialProgress {
+  readonly ahead: ReadonlyMap<NodeId, LogPosition>;
+  /** The partitions whose entries they have skipped on the way. */
+  readonly skipped: ReadonlySet<number>;
 }
 
 export interface SnapshotProgress {
@@ -63,6 +77,12 @@ const MEMBER_HASH_BYTES = 6;
 /** The bits of the flags byte. */
 const IN_SNAPSHOT = 1;
 const HAS_COPY = 2;
+const IS_PARTIAL = 4;
+/** The names under which the bitmap of skipped partitions is stored. No member's id has a space. */
+const SKIPPED_NAMES = Array.from(
+  { length: BITMAP_BYTES / DIRECTORY_BYTES },
+  (_, at) => `skipped ${at}`,
+);
 
 /**
  * Encodes a cursor for clients. It is bound to bucket and prefix by a checksum, not signed with the cluster secret:
@@ -76,14 +96,17 @@ const HAS_COPY = 2;
  *
  * `directory` is the id of the member's data directory, in whose log the position counts. The format without identity,
  * which releases before 0.6.0 wrote, omits the identity and the shared length, and has each member's id as text.
+ *
+ * `partial` is written as the positions of members that do not exist. Releases up to 0.12.0 drop those, and ignore its
+ * flag, so they resume such a cursor from `members`.
  */
 export function cursorText({ feed, clusterConfig }: CursorScope, cursor: ChangeCursor): string {
-  const { since, deliveredUpTo, members, snapshot } = cursor;
+  const { since, deliveredUpTo, members, snapshot, partial } = cursor;
   const identity = clusterConfig.finalisation?.identity;
   assert(identity !== undefined, "a cluster that serves clients has an identity");
   const writer = new ByteWriter(256);
   writer.u8(FORMAT_WITH_IDENTITY);
-  writer.u8(flagsOf(snapshot));
+  writer.u8(flagsOf(snapshot) | (partial === undefined ? 0 : IS_PARTIAL));
   writer.hex(identity);
   writer.u64(since);
   writer.u64(deliveredUpTo);
@@ -95,7 +118,10 @@ export function cursorText({ feed, clusterConfig }: CursorScope, cursor: ChangeC
     writer.u16(after.length - shared);
     writer.bytes(after.subarray(shared));
   }
-  for (const [id, { directory, number }] of members) {
+  for (const [id, { directory, number }] of [
+    ...members,
+    ...(partial ? positionsOf(partial) : []),
+  ]) {
     writer.hex(hashOf(id));
     writer.hex(directory);
     writer.u64(number);
@@ -107,6 +133,51 @@ export function cursorText({ feed, clusterConfig }: CursorScope, cursor: ChangeC
 function flagsOf(snapshot: SnapshotProgress | undefined): number {
   if (snapshot === undefined) return 0;
   return snapshot.hasCopy ? IN_SNAPSHOT | HAS_COPY : IN_SNAPSHOT;
+}
+
+function positionsOf({ ahead, skipped }: PartialProgress): (readonly [string, LogPosition])[] {
+  const writer = new ByteWriter(BITMAP_BYTES);
+  writePartitionBitmap(writer, skipped);
+  const bitmap = new ByteReader(writer.written());
+  return [
+    ...[...ahead].map(([id, position]) => [aheadName(id), position] as const),
+    ...SKIPPED_NAMES.map(
+      (name) => [name, { directory: bitmap.hex(DIRECTORY_BYTES), number: 0 }] as const,
+    ),
+  ];
+}
+
+/** @throws DecodeError */
+function partialIn(
+  positions: ReadonlyMap<string, LogPosition>,
+  members: readonly NodeId[],
+): PartialProgress {
+  const bitmap = new ByteWriter(BITMAP_BYTES);
+  for (const name of SKIPPED_NAMES) {
+    const part = positions.get(hashOf(name));
+    if (part === undefined) throw new DecodeError("the skipped partitions are missing");
+    bitmap.hex(part.directory);
+  }
+  return {
+    ahead: positionsBy(members, (id) => positions.get(hashOf(aheadName(id)))),
+    skipped: new Set(partitionsInBitmap(bitmap.written())),
+  };
+}
+
+function positionsBy(
+  members: readonly NodeId[],
+  positionOf: (id: NodeId) => LogPosition | undefined,
+): ReadonlyMap<NodeId, LogPosition> {
+  const positions = new Map<NodeId, LogPosition>();
+  for (const id of members) {
+    const position = positionOf(id);
+    if (position !== undefined) positions.set(id, position);
+  }
+  return positions;
+}
+
+function aheadName(id: NodeId): string {
+  return `${id} ahead`;
 }
 
 /** @throws KvError `cursor-invalid`; `cursor-too-old` if another cluster issued it */
@@ -134,6 +205,12 @@ export function isSnapshotCursor(text: string): boolean {
   return (flags & IN_SNAPSHOT) !== 0;
 }
 
+/** Whether the cursor comes from a partial page. It does not validate the cursor. */
+export function isPartialCursor(text: string): boolean {
+  const flags = fromBase64url(text)?.[1] ?? 0;
+  return (flags & IS_PARTIAL) !== 0;
+}
+
 /** The identity of the cluster that issued a cursor; undefined if the cursor does not carry one. */
 export function identityOfCursor(text: string): string | undefined {
   const bytes = fromBase64url(text);
@@ -154,13 +231,12 @@ export function feedVersionOfCursor(text: string): number | undefined {
 
 /**
  * The ids of the data directories that a cursor names, which tell whether two backups are of the same cluster. It finds
- * none in a cursor that is malformed or in the middle of a snapshot.
+ * none in a cursor that is malformed, partial or in the middle of a snapshot.
  */
 export function directoriesOfCursor(text: string): readonly string[] {
   const bytes = fromBase64url(text);
   if (bytes === undefined) return [];
   const [format, flags] = bytes;
-  // Any flag means a snapshot.
   if (!isKnownFormat(format) || flags !== 0) return [];
   const hasIdentity = format === FORMAT_WITH_IDENTITY;
   try {
@@ -197,12 +273,13 @@ function decode({ feed, clusterConfig, members }: CursorScope, bytes: Uint8Array
   }
   const positions = positionsIn(reader, { hasIdentity });
   if (!hasIdentity) checkDirectories(clusterConfig, [...positions.values()]);
-  const ofMembers = new Map<NodeId, LogPosition>();
-  for (const id of members) {
-    const position = positions.get(hasIdentity ? hashOf(id) : id);
-    if (position !== undefined) ofMembers.set(id, position);
-  }
-  return { since, deliveredUpTo, members: ofMembers, snapshot };
+  return {
+    since,
+    deliveredUpTo,
+    members: positionsBy(members, (id) => positions.get(hasIdentity ? hashOf(id) : id)),
+    snapshot,
+    partial: (flags & IS_PARTIAL) === 0 ? undefined : partialIn(positions, members),
+  };
 }
 
 function isKnownFormat(format: number | undefined): boolean {
@@ -267,7 +344,7 @@ function sharedLength(prefix: Uint8Array, key: Uint8Array): number {
   return differsAt < 0 ? prefix.length : differsAt;
 }
 
-function hashOf(id: NodeId): string {
+function hashOf(id: string): string {
   return hash64(id).slice(0, 2 * MEMBER_HASH_BYTES);
 }
 

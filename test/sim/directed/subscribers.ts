@@ -22,8 +22,9 @@ interface Subscription {
 /** A subscriber that has received the value "1", which all replicas store. */
 async function openWithSubscriber(
   antiEntropyEveryMs: number = FAST_GC.antiEntropyEveryMs,
+  nodes = 3,
 ): Promise<Subscription> {
-  const stage = await Stage.open({ options: { ...FAST_GC, antiEntropyEveryMs } });
+  const stage = await Stage.open({ nodes, options: { ...FAST_GC, antiEntropyEveryMs } });
   const { a, cluster, key } = stage;
   const enableFeed = {
     kind: "put",
@@ -140,6 +141,32 @@ export const SUBSCRIBERS: readonly Schedule[] = [
       await expectDelivered({ stage, subscriber }, c, "2");
       fromC.release();
       toC.release();
+      return stage.end();
+    },
+  },
+  {
+    name: "a subscriber gets a change that a partial page has skipped, although only one log has it",
+    catches: ["partial-page-passes-skipped-entry"],
+    run: async () => {
+      const { stage, subscriber } = await openWithSubscriber(3_600_000, 5);
+      const { a, b, c, cluster, key } = stage;
+      const others = cluster.nodes.filter((node) => node !== b && node !== c);
+      // Neither the write, nor a hint, nor anti-entropy may put the key into the log of c.
+      const toC = stage.hold({ kind: ["write", "repair"], leg: "request", to: c.id });
+      const byC = stage.hold({ kind: "read-many", leg: "request", from: c.id });
+      for (const hold of [toC, byC]) hold.drop();
+      await cluster.run(stage.put(b, key, "2"));
+      cluster.cut([b, c], others);
+      const request = { since: subscriber.cursor, withValues: true, acceptsPartial: true };
+      const page = await cluster.run(a.changes(request));
+      stage.expect(page.partial !== undefined, "The subscriber received a partial page.");
+      subscriber.take(page);
+      cluster.heal([c], others);
+      await stage.advance(5_000);
+      for (const hold of [toC, byC]) hold.release();
+      await subscriber.follow([a]);
+      stage.expect(subscriber.values.get(key) === "2", "The subscriber received 2.");
+      cluster.heal([b], others);
       return stage.end();
     },
   },

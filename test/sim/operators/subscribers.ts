@@ -69,11 +69,13 @@ class Subscriber {
       waitMs: Math.floor(WAIT_MS_MAX * this.#rng.fraction()),
       timeoutMs: undefined,
       withValues: false,
+      acceptsPartial: true,
     });
     const late = this.#world.pause(RESPONSE_MS_MAX).then(() => undefined);
     try {
       const result = await Promise.race([request, late]);
       if (result === undefined) return false;
+      if (result.partial !== undefined) sometimes.note("a subscriber received a partial page");
       this.#take(result);
       return result.isCurrent;
     } catch (error) {

@@ -30,6 +30,12 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     find: "entry.last = number;",
     replace: "entry.last = entry.number;",
   },
+  "partial-page-passes-skipped-entry": {
+    breaks: "a change that was skipped while its partition had no quorum is never delivered",
+    file: "src/core/changes/partial-progress",
+    find: "first ? first.number - 1 : number",
+    replace: "number",
+  },
   "copies-not-logged": {
     breaks:
       "records that a replica copies are not logged, even if subscribers have not received them",

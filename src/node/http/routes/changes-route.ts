@@ -33,7 +33,16 @@ export async function handleChanges(exchange: Exchange, modules: RouteModules): 
   const { prefix = EMPTY_BYTES, since, limit = LIST_LIMIT_MAX, values: withValues } = parameters;
   const traced = { requestId, traceparent, span, user };
   const hasLeft = (): boolean => exchange.hasClientClosed;
-  const requested = { ...traced, bucket, prefix, since, limit, withValues, hasLeft };
+  const requested = {
+    ...traced,
+    bucket,
+    prefix,
+    since,
+    limit,
+    withValues,
+    hasLeft,
+    acceptsPartial: true,
+  };
   if (isStream) return streamChanges(exchange, requested, modules);
   exchange.access.charge(1);
   const { operations, requestTimeoutMaxMs } = modules;
@@ -43,12 +52,13 @@ export async function handleChanges(exchange: Exchange, modules: RouteModules): 
     ? longPollTimes(Math.min(parameters.timeoutMs ?? TIMEOUT_MS, requestTimeoutMaxMs))
     : { waitMs: 0, timeoutMs: parameters.timeoutMs };
   const page = await operations.changes({ ...requested, ...times });
-  const { changes, cursor, startCursor, isCurrent } = page;
+  const { changes, cursor, startCursor, isCurrent, partial } = page;
   const body = await BODIES.getOrInsertComputed(page, () =>
     listBodyOfTexts("changes", changes, (change) => changeText(change, withValues), {
       cursor,
       startCursor,
       current: isCurrent,
+      partial: partial && true,
     }),
   );
   exchange.respond(200, ["Content-Type", "application/json", "Cache-Control", "no-store"], body);

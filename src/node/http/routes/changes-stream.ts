@@ -62,7 +62,7 @@ export async function streamChanges(
         await nextTurn();
       }
       if (stream.isOver || exchange.hasClientClosed) return stream.end();
-      const waitMs = page.isCurrent ? HEARTBEAT_MS : 0;
+      const waitMs = page.isCurrent || page.partial !== undefined ? HEARTBEAT_MS : 0;
       const next = { ...requested, since: page.cursor, waitMs };
       page = await nextPage(exchange, next, modules);
     }
@@ -121,15 +121,22 @@ async function nextPage(
 class ChangeEvents {
   readonly #withValues: boolean;
   readonly #delivered = new RecentlyDelivered();
-  /** Empty pages since the last `current` event; undefined before the first one. */
+  /** Empty pages since the last `current` event; undefined if the next one is due. */
   #quietPages: number | undefined;
+  /** A `partial` event was sent, and no `current` event since. */
+  #isPartial = false;
 
   constructor(withValues: boolean) {
     this.#withValues = withValues;
   }
 
   /** Yields a page as text chunks. Only events end with an empty line, because some clients treat each as an event. */
-  *piecesOf({ changes, cursor, isCurrent }: ChangesResult): Generator<string, void, undefined> {
+  *piecesOf({
+    changes,
+    cursor,
+    isCurrent,
+    partial,
+  }: ChangesResult): Generator<string, void, undefined> {
     const undelivered = changes.filter((change) => this.#markDelivered(change));
     let text = "";
     for (const [at, change] of undelivered.entries()) {
@@ -141,9 +148,15 @@ class ChangeEvents {
       text = "";
     }
     if (undelivered.length === 0 && this.#quietPages !== undefined) this.#quietPages += 1;
-    // A `current` event tells the client that it has caught up. It is sent once, and then only to refresh the cursor.
+    if (partial !== undefined && !this.#isPartial) {
+      this.#isPartial = true;
+      this.#quietPages = undefined;
+      text += eventText({ id: cursor, type: "partial", data: JSON.stringify({ cursor }) });
+    }
+    // A `current` event tells the client that it has caught up. After that, it is sent only to refresh the cursor.
     const isCursorDue = this.#quietPages === undefined || this.#quietPages >= QUIET_PAGES_MAX;
     if (isCurrent && isCursorDue) {
+      this.#isPartial = false;
       this.#quietPages = 0;
       text += eventText({ id: cursor, type: "current", data: JSON.stringify({ cursor }) });
     }

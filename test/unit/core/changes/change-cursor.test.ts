@@ -143,6 +143,14 @@ describe("checking that a cursor belongs to this cluster", () => {
   });
 });
 
+test("a partial cursor keeps its second positions and skipped partitions, and fits with 64 members", () => {
+  const ahead = new Map([[N2, { ...POSITION, number: 9 }]]);
+  const partial = { ...SIMPLE_CURSOR, partial: { ahead, skipped: new Set([0, 77, 255]) } };
+  expect(parseCursor(scopeOf(), cursorText(scopeOf(), partial))).toEqual(partial);
+  const { target } = longestChangesRequest({ members: 64, isPartial: true });
+  expect(target.length).toBeLessThanOrEqual(7_200);
+});
+
 test("a change feed URL has at most 7,200 characters (128 members, ids of 31 characters)", () => {
   const { target } = longestChangesRequest({ members: 128, idLength: 31 });
   expect(target.length).toBeLessThanOrEqual(7_200);

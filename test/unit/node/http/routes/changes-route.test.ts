@@ -80,6 +80,16 @@ describe("GET /v1/changes/{bucket}", () => {
     });
   });
 
+  test("marks a partial page", async () => {
+    const response = await sendRequest("", {
+      ...PAGE,
+      isCurrent: false,
+      partial: { isAtEnd: true },
+    });
+    expect(await response.json()).toMatchObject({ current: false, partial: true });
+    expect(requests).toMatchObject([{ acceptsPartial: true }]);
+  });
+
   test("?values returns values in the same format as a batch", async () => {
     const changes = [
       change("text", { version: version("ü") }),

@@ -65,6 +65,27 @@ function linesOf({ text }: Subscriber): readonly string[] {
 }
 
 describe("GET /v1/changes/{bucket} as text/event-stream", () => {
+  test("reports once that the feed is partial, waits meanwhile, and then that it is current again", async () => {
+    const partial = { isCurrent: false, partial: { isAtEnd: true } };
+    const { requests, operations } = stubFeed(
+      page("c1"),
+      { ...page("c2"), ...partial },
+      { ...page("c3", change("a")), ...partial },
+      page("c4"),
+    );
+    api = await startApi({ operations });
+    const subscriber = await subscribe();
+    await eventually(() =>
+      expect(linesOf(subscriber).filter((line) => /^(event|a$)/.test(line))).toEqual([
+        "event: current",
+        "event: partial",
+        "a",
+        "event: current",
+      ]),
+    );
+    expect(requests.slice(1).every(({ waitMs }) => waitMs > 0)).toBe(true);
+  });
+
   test("sends one event per change, with the page's cursor as the id of its last event", async () => {
     const { requests, operations } = stubFeed(
       { ...page("c1", change("a"), change("b")), isCurrent: false },
