@@ -28,6 +28,7 @@ const MS: Kind = {
   takes: "a number of milliseconds",
   fits: (value) => value === null || isNumber(value),
 };
+const CALLBACK: Kind = { takes: "a function", fits: (value) => typeof value === "function" };
 
 const KINDS: ReadonlyMap<string, Kind> = new Map([
   ["timeoutMs", MS],
@@ -58,6 +59,7 @@ const KINDS: ReadonlyMap<string, Kind> = new Map([
   ["cursor", TEXT],
   ["since", TEXT],
   ["waitMs", MS],
+  ["onStatus", CALLBACK],
   ["values", FLAG],
   ["metadata", FLAG],
   ["durability", TEXT],

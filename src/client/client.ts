@@ -93,6 +93,7 @@ import {
 } from "./prefix/delete-prefix.ts";
 import { countKeys, type CountOptions } from "./prefix/scan.ts";
 import { listTargetOf, targetOf } from "./calls/target.ts";
+import { fetchPersistently, type PageRequest } from "./updating/feed-pages.ts";
 import { subscribe, type ChangeEvent } from "./updating/subscribe.ts";
 import { KeyUpdates } from "./updating/update.ts";
 import { watchKey } from "./updating/watch.ts";
@@ -500,7 +501,8 @@ export class KvClient implements AsyncDisposable {
   /**
    * Subscribes to the bucket's change feed: yields each changed key, including deletes and expiries, until you leave
    * the loop. Each change has a `cursor` to resume from. Of several changes to a key in quick succession, only the last
-   * may be yielded. Temporary failures are retried indefinitely. Each loop uses one connection.
+   * may be yielded. Temporary failures are retried indefinitely, and reported to `onStatus`. Each loop uses one
+   * connection.
    * @throws KvError for permanent failures only, such as `cursor-too-old`, `changes-off` or `forbidden`
    */
   changes(
@@ -515,15 +517,8 @@ export class KvClient implements AsyncDisposable {
     bucket: string,
     options: ChangesOptions = {},
   ): AsyncGenerator<ChangeEvent<Change>, never, undefined> {
-    const callerSignal = options.signal;
-    return subscribe(copyOfOptions(options), (query) =>
-      withEitherSignal(callerSignal, this.#closing.signal, (signal) => {
-        const indefinitely = { timeoutMs: Infinity, signal };
-        return this.#failures.naming({ operation: "changes", bucket, ...indefinitely }, () =>
-          this[IDEMPOTENT](changesCall(bucket, query), indefinitely),
-        );
-      }),
-    );
+    const { signal } = options;
+    return subscribe(copyOfOptions(options), (request) => this.#feedPage(bucket, request, signal));
   }
 
   /** Returns one page of the bucket's change feed, starting at `since`. */
@@ -581,6 +576,18 @@ export class KvClient implements AsyncDisposable {
         deletePrefix(prefix, options, { client, now: MODULES.now, sleep: MODULES.sleep, adapter }),
       operations: isOwn ? client.#adapterOperations : new Set(),
     };
+  }
+
+  #feedPage(
+    bucket: string,
+    request: PageRequest,
+    callerSignal: AbortSignal | undefined,
+  ): Promise<ChangesPage> {
+    return withEitherSignal(callerSignal, this.#closing.signal, (signal) =>
+      this.#failures.naming({ operation: "changes", bucket, signal }, () =>
+        fetchPersistently(this, bucket, request, signal),
+      ),
+    );
   }
 
   async #close(): Promise<void> {

@@ -72,6 +72,7 @@ export type {
   DeletePrefixResult,
 } from "./prefix/delete-prefix.ts";
 export type { CountOptions } from "./prefix/scan.ts";
+export type { FeedStatus } from "./updating/feed-status.ts";
 export type { ChangeEvent } from "./updating/subscribe.ts";
 
 // Transactions

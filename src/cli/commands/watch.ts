@@ -2,6 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../client/calls/call-options.ts";
 import { contentsOf, type ReadResult, isSame } from "../../client/responses/reading.ts";
+import type { FeedStatus } from "../../client/updating/feed-status.ts";
+import { KvError } from "../../core/errors.ts";
 import { CliError, EXIT, isTransient } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
 import { keyFields, keyName } from "../output/json-bytes.ts";
@@ -11,8 +13,9 @@ import {
   type WatchChangesFlags,
   type WatchChangesModules,
 } from "../listing/watch-changes.ts";
+import { statusNotes } from "../listing/status-notes.ts";
 import type { KvCommand } from "../kv-command.ts";
-import { errorLine, type Output } from "../output/output.ts";
+import type { Output } from "../output/output.ts";
 import { readingJson } from "../output/reading-json.ts";
 import type { Shell } from "../shell.ts";
 
@@ -30,7 +33,8 @@ export function addWatch(program: KvCommand, shell: Shell): void {
     .description(
       "Prints the value of a key whenever it changes, until interrupted. It may skip short-lived values.\n\n" +
         "Without KEY it prints a bucket's keys and then its change feed, which must be on. -o jsonl includes the " +
-        "cursors for --since.",
+        "cursors for --since.\n\n" +
+        "Notes on stderr say when it has caught up, has fallen behind, lacks some partitions or is retrying.",
     );
   addReadQuorum(addKeyArgument(command, "[KEY]"))
     .option("--prefix <TEXT>", "without KEY: only keys that begin with this text")
@@ -84,8 +88,9 @@ async function watchKey(
   { client, output, signal }: WatchChangesModules,
 ): Promise<void> {
   const key = keyOf(text, keyEncoding);
-  const watch = () => client.watch(key, { bucket, r, timeoutMs, signal });
-  for await (const reading of withRetries(watch, { output, signal })) {
+  const onStatus = statusNotes(output, { notesStart: false });
+  const watch = () => client.watch(key, { bucket, r, timeoutMs, signal, onStatus });
+  for await (const reading of withRetries(watch, { onStatus, signal })) {
     if (output.forPrograms) {
       const state = { bucket, ...keyFields(key), ...readingJson(reading) };
       await output.piece(`${JSON.stringify(state)}\n`);
@@ -96,7 +101,10 @@ async function watchKey(
 /** Restarts the watch after a transient failure. A failure before the first reading, or a permanent one, is thrown. */
 async function* withRetries(
   watch: () => AsyncIterable<ReadResult>,
-  { output, signal }: { readonly output: Output; readonly signal: AbortSignal },
+  {
+    onStatus,
+    signal,
+  }: { readonly onStatus: (status: FeedStatus) => void; readonly signal: AbortSignal },
 ): AsyncGenerator<ReadResult, void> {
   let last: ReadResult | undefined;
   for (;;) {
@@ -108,8 +116,9 @@ async function* withRetries(
       }
       return;
     } catch (error) {
-      if (last === undefined || signal.aborted || !isTransient(error)) throw error;
-      await output.note(`${errorLine(error)}; retrying the watch`);
+      const isRetried = last !== undefined && !signal.aborted && isTransient(error);
+      if (!isRetried || !(error instanceof KvError)) throw error;
+      onStatus({ state: "retrying", error });
     }
     await sleep(PAUSE_MS, undefined, { signal });
   }

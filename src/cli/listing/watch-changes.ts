@@ -1,16 +1,17 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Change, ChangedValue, ChangesPage, KvClient } from "../../client/client.ts";
-import type { ChangesPageOptions } from "../../client/calls/call-options.ts";
+import type { Change, ChangedValue, KvClient } from "../../client/client.ts";
+import { fetchPersistently, type FetchPage } from "../../client/updating/feed-pages.ts";
 import { subscribe, type ChangeEvent } from "../../client/updating/subscribe.ts";
 import { utf8 } from "../../core/encoding/bytes.ts";
-import { hasCode } from "../../core/errors.ts";
+import { hasCode, KvError } from "../../core/errors.ts";
 import { isTransient } from "../exit-code.ts";
 import { keyOf, type KeyFlags } from "../key-options.ts";
 import { keyFields } from "../output/json-bytes.ts";
-import { errorLine, type Output } from "../output/output.ts";
+import type { Output } from "../output/output.ts";
 import { readingJson } from "../output/reading-json.ts";
 import { PlainNames } from "./plain-names.ts";
 import { PlainValues } from "./plain-values.ts";
+import { statusNotes } from "./status-notes.ts";
 
 const PAUSE_MS = 1_000;
 
@@ -39,15 +40,17 @@ export async function watchChanges(
   let cursor = since;
   let isPrinted = false;
   const fetchPage = withRetries(flags, modules);
-  const pageOf = async (
-    request: ChangesPageOptions,
-  ): Promise<ChangesPage<Change | ChangedValue>> => {
+  const onStatus = statusNotes(output, { notesStart: true });
+  const pageOf: FetchPage<Change | ChangedValue> = async (request) => {
     const page = await fetchPage(request);
     if (page.changes.length === 0) ({ cursor } = page);
     return page;
   };
   try {
-    for await (const change of subscribe({ prefix, since }, pageOf)) {
+    for await (const change of subscribe(
+      { prefix, since, values: flags.values, onStatus },
+      pageOf,
+    )) {
       const line = output.forPrograms
         ? JSON.stringify({ bucket, ...changeJson(change), cursor: change.cursor ?? null })
         : `${names.of(change.key)}${plain(change, values)}`;
@@ -71,31 +74,22 @@ export async function watchChanges(
 
 /** Fetches pages, retrying transient failures. A failure of the first request, or a permanent one, is thrown. */
 function withRetries(
-  { bucket, timeout: timeoutMs, values }: WatchChangesFlags,
-  { client, output, signal }: WatchChangesModules,
-): (request: ChangesPageOptions) => Promise<ChangesPage<Change | ChangedValue>> {
+  { bucket, timeout: timeoutMs }: WatchChangesFlags,
+  { client, signal }: WatchChangesModules,
+): FetchPage<Change | ChangedValue> {
   let hasBegun = false;
-  let isDown = false;
   return async (request) => {
+    if (!hasBegun) {
+      hasBegun = true;
+      // Retrying this one without end would hide that no node is running.
+      return client.changesPage(bucket, { ...request.query, timeoutMs, signal });
+    }
     for (;;) {
       try {
-        // The client retries a long poll for as long as it may wait, which would hide that no node is running.
-        const options = {
-          ...request,
-          waitMs: hasBegun ? request.waitMs : undefined,
-          timeoutMs,
-          signal,
-        };
-        const page = await (values
-          ? client.changesPage(bucket, { ...options, values: true })
-          : client.changesPage(bucket, options));
-        hasBegun = true;
-        isDown = false;
-        return page;
+        return await fetchPersistently(client, bucket, request, signal);
       } catch (error) {
-        if (!hasBegun || signal.aborted || !isTransient(error)) throw error;
-        if (!isDown) await output.note(`${errorLine(error)}; retrying the watch`);
-        isDown = true;
+        if (signal.aborted || !(error instanceof KvError) || !isTransient(error)) throw error;
+        request.onRetry(error);
       }
       await sleep(PAUSE_MS, undefined, { signal });
     }

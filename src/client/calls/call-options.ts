@@ -2,6 +2,7 @@ import type { Durability } from "../../core/buckets/bucket.ts";
 import type { SharedStart } from "../sending/call.ts";
 import type { Value } from "./content.ts";
 import type { SiblingContent } from "../responses/reading.ts";
+import type { FeedStatus } from "../updating/feed-status.ts";
 import type { Session } from "../session.ts";
 
 /** How many of the bucket's N replicas must respond. */
@@ -57,6 +58,8 @@ export interface WatchOptions extends RepairOptions {
    * continues with the next request. To end the watch, abort `signal` or leave the loop.
    */
   readonly timeoutMs?: number | undefined;
+  /** Called when the watch becomes `current`, or starts `retrying`. */
+  readonly onStatus?: ((status: FeedStatus) => void) | undefined;
 }
 
 export interface ListOptions extends CallOptions, InSession {
@@ -103,9 +106,11 @@ export interface ChangesOptions extends RequestOptions {
   readonly pageLimit?: number | undefined;
   /** Also returns each changed key's current value or siblings. Pages may then be shorter. */
   readonly values?: boolean | undefined;
+  /** Called when the subscriber has caught up, has fallen behind, lacks some partitions, or starts retrying. */
+  readonly onStatus?: ((status: FeedStatus) => void) | undefined;
 }
 
-export interface ChangesPageOptions extends ChangesOptions {
+export interface ChangesPageOptions extends Omit<ChangesOptions, "onStatus"> {
   /** How long a node may wait for a change if there is none yet, up to 29,000. Default 0. */
   readonly waitMs?: number | undefined;
 }

@@ -41,10 +41,10 @@ export const OPTIONS = {
   listKeys: onKeys(LIST_ENTRIES),
   listEntries: onKeys(LIST_ENTRIES, ["values"]),
   countKeys: onKeys(COUNT, ["reverse", "segment", "pageLimit", "cursor"]),
-  watch: { own: [...CALL, "r"], shared: QUORUMS },
+  watch: { own: [...CALL, "r", "onStatus"], shared: QUORUMS },
   repair: { own: [...CALL, "r"], shared: QUORUMS },
   explain: { own: CALL, shared: QUORUMS },
-  changes: { own: CHANGES },
+  changes: { own: [...CHANGES, "onStatus"] },
   changesPage: { own: [...CHANGES, "waitMs"] },
   // `checkBatchBucket` and the method's own arguments see to it that `bucket` misleads nobody.
   request: { own: REQUEST, shared: ["bucket"] },

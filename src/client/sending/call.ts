@@ -73,6 +73,10 @@ export interface Call<T> {
   readonly isLongPoll?: boolean;
   /** Receives each `no-space` after which the call is retried, because that rarely ends by itself. */
   readonly onNoSpace?: ((error: KvError) => void) | undefined;
+  /** Receives each failure after which the call is retried, except a first one while other endpoints are left. */
+  readonly onRetry?: ((error: KvError) => void) | undefined;
+  /** What a long poll's retries send instead, so that the caller learns at once that the failure is over. */
+  readonly retriedAs?: Pick<Call<T>, "target" | "waitMs" | "attemptTimeoutMs"> | undefined;
   /** With `isLongPoll`: the node responds without waiting, and the request must not queue behind those that wait. */
   readonly hasPriority?: boolean;
   /** Replaces the client's timeout for one attempt. */

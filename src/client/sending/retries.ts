@@ -174,6 +174,7 @@ export class Retries {
       throw this.failure(error);
     }
     if (failed.error.code === "no-space") this.#call.onNoSpace?.(failed.error);
+    if (this.attempt > 1 || !hasUntried) this.#call.onRetry?.(error);
     this.attempt += 1;
     if (!hasUntried && (isOutage || this.#heldUntil !== undefined)) this.#startRound(pauseMs);
     // A long poll is no probe, because it gets its response only after its wait.

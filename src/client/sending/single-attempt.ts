@@ -40,13 +40,14 @@ export async function attemptAlone(
     return endingIn(undefined);
   }
   const progress = { remainingMs, attempt, untried: endpoints.untried(tried) };
+  const sent = attempt > 1 && call.retriedAs ? { ...call, ...call.retriedAs } : call;
   const plan = {
-    timeoutMs: Math.min(remainingMs, attemptMs(call, progress, limits)),
+    timeoutMs: Math.min(remainingMs, attemptMs(sent, progress, limits)),
     signal: ticket.finishesAttempt ? undefined : call.signal,
     nth,
     canFailOver: () => !mustFinish(ticket) && retries.canFailOver(),
   };
-  return endingIn(await attemptAt(reservation, call, plan, site));
+  return endingIn(await attemptAt(reservation, sent, plan, site));
 }
 
 /** The error of a call whose next attempt cannot be sent in time: that of its last one, or else the reason. */

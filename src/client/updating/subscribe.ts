@@ -2,11 +2,10 @@ import { KvError } from "../../core/errors.ts";
 import { RecentlyDelivered } from "../../core/limits/recently-delivered.ts";
 import { checkOptions } from "../arguments.ts";
 import { OPTIONS } from "../calls/option-names.ts";
-import type { ChangesOptions, ChangesPageOptions } from "../calls/call-options.ts";
-import type { Change, ChangesPage } from "../calls/changes-page.ts";
-
-/** Below the longest wait that nodes and the supplied proxies allow. */
-const WAIT_MS = 25_000;
+import type { ChangesOptions } from "../calls/call-options.ts";
+import type { Change } from "../calls/changes-page.ts";
+import { feedPages, WAIT_MS_MAX, type FetchPage } from "./feed-pages.ts";
+import { StatusReporter } from "./feed-status.ts";
 
 /** A change from the change feed, with the cursor to resume from after processing it. */
 export type ChangeEvent<Item extends Change = Change> = Item & {
@@ -20,16 +19,16 @@ export type ChangeEvent<Item extends Change = Change> = Item & {
 /** Long-polls the change feed and yields one change at a time. */
 export async function* subscribe<Item extends Change>(
   input: ChangesOptions,
-  pageOf: (options: ChangesPageOptions) => Promise<ChangesPage<Item>>,
+  fetchPage: FetchPage<Item>,
 ): AsyncGenerator<ChangeEvent<Item>, never, undefined> {
   checkOptions(input, OPTIONS.changes);
-  const { since, ...options } = input;
+  const { onStatus, ...options } = input;
   const delivered = new RecentlyDelivered();
-  let cursor = since;
+  const reporter = new StatusReporter(onStatus);
+  const pages = feedPages(options, { waitMs: WAIT_MS_MAX, reporter }, fetchPage);
+  let cursor = options.since;
   for (;;) {
-    // A retry with `now` would skip the changes in between, so fetch a real cursor first, without waiting.
-    const about = cursor === "now" ? { pageLimit: 1 } : { waitMs: WAIT_MS };
-    const page = await pageOf({ ...options, since: cursor, ...about });
+    const { value: page } = await pages.next();
     const before = cursor ?? page.startCursor;
     if (before === undefined)
       throw new KvError("answer-invalid", "the first page has no startCursor");

@@ -1,3 +1,4 @@
+import type { KvError } from "../../core/errors.ts";
 import type { HttpResponse, Refusal } from "../responses/response.ts";
 import { linkSignals } from "../shared-signal.ts";
 import type { Call } from "../sending/call.ts";
@@ -13,7 +14,8 @@ import { OPTIONS } from "../calls/option-names.ts";
 import { targetOf } from "../calls/target.ts";
 import { subjectOf, type Failures } from "../failures.ts";
 import type { ClientModules } from "../options.ts";
-import { outwaitGateway } from "../responses/retry-after.ts";
+import { gatewayWaitMs, outwaitGateway } from "../responses/retry-after.ts";
+import { StatusReporter } from "./feed-status.ts";
 
 /** The default of a node's `requestTimeoutMaxMs`. One attempt takes half of it. */
 const WATCH_MS = 30_000;
@@ -28,7 +30,7 @@ const UNCHANGED = 304;
 
 type WatchCall = Pick<
   Call<ReadResult | undefined>,
-  "method" | "target" | "headers" | "body" | "isLongPoll" | "interpret"
+  "method" | "target" | "headers" | "body" | "isLongPoll" | "interpret" | "onRetry" | "retriedAs"
 >;
 
 interface Modules extends Pick<ClientModules, "sleep"> {
@@ -62,10 +64,18 @@ async function* readVersions(
   signal: AbortSignal,
   { client, failures, sleep }: Modules,
 ): AsyncGenerator<ReadResult, never, undefined> {
+  const { onStatus, ...readOptions } = options;
   const { bucket, r, timeoutMs = WATCH_MS } = options;
   const waiting = { timeoutMs: Math.max(timeoutMs, WATCH_MIN_MS), signal };
-  const outwait = (error: unknown) => outwaitGateway(error, signal, { sleep });
-  let reading = await client.get(key, options);
+  const reporter = new StatusReporter(onStatus);
+  const onRetry = (error: KvError): void => reporter.report({ state: "retrying", error });
+  const outwait = (error: KvError) => {
+    if (gatewayWaitMs(error) !== undefined) onRetry(error);
+    return outwaitGateway(error, signal, { sleep });
+  };
+  let reading = await client.get(key, readOptions);
+  // A long poll would show only at its end that a failure is over.
+  const retriedAs = onStatus && { target: targetOf(key, bucket, { r }) };
   const subject = subjectOf("watch", key, { bucket, signal });
   const shown = new ShownVersions();
   for (;;) {
@@ -74,10 +84,20 @@ async function* readVersions(
       signal.throwIfAborted();
     }
     yield reading;
-    const call = watchCall(targetOf(key, bucket, { r, wait: "" }), reading);
+    reporter.report({ state: "current" });
+    const call = {
+      ...watchCall(targetOf(key, bucket, { r, wait: "" }), reading),
+      onRetry,
+      retriedAs,
+    };
+    const poll = async (): Promise<ReadResult | undefined> => {
+      const sent = reporter.state === "retrying" ? { ...call, ...retriedAs } : call;
+      const changed = await client[IDEMPOTENT](sent, waiting);
+      if (changed === undefined) reporter.report({ state: "current" });
+      return changed;
+    };
     let next: ReadResult | undefined;
-    const poll = () => client[IDEMPOTENT](call, waiting).catch(outwait);
-    while (next === undefined) next = await failures.naming(subject, poll);
+    while (next === undefined) next = await failures.naming(subject, () => poll().catch(outwait));
     reading = next;
   }
 }

@@ -17,7 +17,13 @@ import { ConcurrencyLimit, OVERLOAD_RETRY_AFTER_MS } from "../admission/concurre
 import type { Route } from "../admission/operation.ts";
 import type { ReadValuesModules } from "../batching/read-values.ts";
 import { propertiesOf } from "../target.ts";
-import { canContinueSnapshot, logEndCursor, snapshotCursor, snapshotPage } from "./snapshot.ts";
+import {
+  canContinueSnapshot,
+  logEndCursor,
+  snapshotCursor,
+  snapshotPage,
+  withSpareMembers,
+} from "./snapshot.ts";
 import { ChangeValues } from "./change-values.ts";
 import type { WaitingSubscribers } from "./waiting-subscribers.ts";
 import { partialPage } from "./partial-page.ts";
@@ -315,12 +321,13 @@ export class ChangeFeed {
     return attempt;
   }
 
-  #readPage(cursor: ChangeCursor, plan: ChangesPlan): Promise<PageAttempt> {
+  async #readPage(cursor: ChangeCursor, plan: ChangesPlan): Promise<PageAttempt> {
     // A mirror needs full records, so it brings its own reader.
     if (plan.readPage !== undefined) return plan.readPage(cursor);
     const { snapshot } = cursor;
     if (snapshot === undefined) return readLogs(cursor, plan, this.#modules);
-    return snapshotPage({ ...cursor, snapshot }, plan, this.#modules);
+    const from = await withSpareMembers({ ...cursor, snapshot }, plan, this.#modules);
+    return snapshotPage(from, plan, this.#modules);
   }
 
   /** Notes when each member first failed to respond. Returns whether any of them may just be restarting. */

@@ -14,8 +14,13 @@ import { recordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { isLive } from "../../core/version/view.ts";
 import { queryLogs, queryMembers, isLogStarting } from "./query-members.ts";
-import type { ChangesModules, ChangesPlan, PageAttempt } from "./plan.ts";
-import { coverageOf } from "./read-logs.ts";
+import {
+  partitionsLostWith,
+  type ChangesModules,
+  type ChangesPlan,
+  type PageAttempt,
+} from "./plan.ts";
+import { coverageOf, requestLogs } from "./read-logs.ts";
 import { readsUntil, resolveChanges } from "./resolve-changes.ts";
 import { bucketWatermark, hidesExpiredLease } from "../../core/mirror/mirror.ts";
 import { assert } from "../../core/assert.ts";
@@ -120,6 +125,33 @@ export function canContinueSnapshot(
   const everywhere = new Set(Array.from({ length: PARTITION_COUNT }, (_, at) => at));
   const coverage = new Map([...members.keys()].map((node) => [node, everywhere] as const));
   return uncoveredPartitions(replicasOf, coverage).length === 0;
+}
+
+/**
+ * If the members in a snapshot's cursor may be too few, adds those that it lacks, at the position for the snapshot's
+ * `deliveredUpTo`. Such a position claims only changes that all replicas have, so the member need not have responded for
+ * the earlier pages. Without this, one member that was slow for a page, and another that fails later, would stop the
+ * snapshot although a quorum is up.
+ */
+export async function withSpareMembers(
+  cursor: ChangeCursor & { readonly snapshot: SnapshotProgress },
+  plan: ChangesPlan,
+  modules: ChangesModules,
+): Promise<typeof cursor> {
+  const absent = plan.members.filter((node) => !cursor.members.has(node));
+  if (absent.length === 0) return cursor;
+  const slow = plan.members.filter((node) => !modules.replicas.isPrompt(node));
+  if (partitionsLostWith([...absent, ...slow], plan) === 0) return cursor;
+  const start = { deliveredUpTo: cursor.snapshot.deliveredUpTo, members: cursor.members };
+  const wanted = { entriesMax: 0, withMetadata: false, isEnough: () => true };
+  const logs = await requestLogs(start, plan, modules, wanted);
+  // The logs could not continue after the snapshot, so it has to start again anyway.
+  if (uncoveredPartitions(plan.replicasOf, coverageOf(logs)).length > 0) return cursor;
+  const members = new Map(cursor.members);
+  for (const [node, { directory, through: number }] of logs) {
+    if (number !== undefined) members.getOrInsert(node, { directory, number });
+  }
+  return { ...cursor, members };
 }
 
 /**

@@ -89,7 +89,7 @@ describe("kv watch without KEY", () => {
     const { stdout, stderr } = await kv(["watch", "-e", node.url]);
     // Both pages contain the same version of "a", which is printed once.
     expect(stdout.toString()).toBe("a\t1\nb\t1\n");
-    expect(stderr.match(/retrying the watch/g)).toHaveLength(1);
+    expect(stderr).toMatch(/^kv: caught up\nkv: .*; retrying the watch\nkv: caught up\n/);
     expect(node.requests.map(({ query }) => query.get("since"))).toEqual([
       null,
       "c1",

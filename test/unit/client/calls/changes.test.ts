@@ -4,7 +4,7 @@
 // `recordedSleeps` records backoffs instead of waiting.
 import { getEventListeners } from "node:events";
 import { expect, test } from "vitest";
-import { KvClient } from "../../../../src/client/client.ts";
+import { KvClient, type FeedStatus } from "../../../../src/client/client.ts";
 import { FakeNode, found, problem, type Reply } from "../../../support/fakes/fake-node.ts";
 import { errorOf, recordedSleeps, take } from "../support.ts";
 import { eventually } from "../../../support/eventually.ts";
@@ -187,6 +187,48 @@ test("changes() retries transient errors with backoff, beyond the usual retry li
   );
   expect(slept.length).toBeGreaterThanOrEqual(failures.length);
   expect(slept).toContain(700);
+});
+
+test("changes() reports each change of its state, and sends long polls only when it has nothing to catch up on", async () => {
+  const partial = (cursor: string): Reply =>
+    found(JSON.stringify({ changes: [], cursor, current: false, partial: true }));
+  await using node = await FakeNode.open(
+    () => page([{ key: "a" }], "c1", false),
+    () => page([], "c2"),
+    () => problem("read-unavailable"),
+    () => problem("overloaded"),
+    () => partial("c3"),
+    () => problem("read-unavailable"),
+    () => page([{ key: "b" }], "c4"),
+    () => page([{ key: "c" }], "c5"),
+  );
+  await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
+  const events: string[] = [];
+  const onStatus = (status: FeedStatus): void =>
+    void events.push(status.state === "retrying" ? status.error.code : status.state);
+  for await (const { key } of client.changes("b", { onStatus })) {
+    if (key === "c") break;
+    events.push(String(key));
+  }
+  expect(events.join(" ")).toBe(
+    "a behind current read-unavailable partial read-unavailable b current",
+  );
+  const waits = node.requests.map(({ query }) => Number(query.has("wait")));
+  expect(waits).toEqual([0, 0, 1, 0, 0, 1, 1, 1]);
+});
+
+test("watch() reports that it is retrying, and at once that it is current again", async () => {
+  await using node = await FakeNode.open(
+    () => found("a"),
+    () => problem("read-unavailable"),
+    () => ({ status: 304, headers: {}, body: "" }),
+    () => found("b", { etag: '"e2"' }),
+  );
+  await using client = new KvClient({ endpoints: [node.url] }, recordedSleeps().modules);
+  const states: string[] = [];
+  await take(client.watch("k", { onStatus: ({ state }) => void states.push(state) }), 2);
+  expect(states).toEqual(["current", "retrying", "current"]);
+  expect(node.requests.map(({ query }) => Number(query.has("wait")))).toEqual([0, 1, 0, 1]);
 });
 
 test.each(["cursor-too-old", "cursor-invalid", "changes-off", "forbidden"] as const)(

@@ -132,3 +132,24 @@ test.each([
     expect([...subscriber.values.keys()]).toEqual(["b", "c"]);
   },
 );
+
+test.each(["dead", "hanging"])(
+  "a snapshot that began without n2 continues with it at once when n3 is %s",
+  async (fault) => {
+    const cluster = await VirtualCluster.open();
+    const n1 = cluster.node(1);
+    await setChanges(cluster, DEFAULT_BUCKET, "on");
+    for (const key of KEYS) await cluster.run(n1.put(key, "v", { w: 3 }));
+    const subscriber = new FeedSubscriber(cluster);
+    await cluster.run(cluster.node(2).stop());
+    subscriber.take(await cluster.run(n1.changes({ limit: 1, withValues: true })));
+    await startN2(cluster);
+    if (fault === "dead") cluster.node(3).kill();
+    else cluster.silence([cluster.node(3)]);
+    await cluster.run(n1.delete("a"));
+    await cluster.time.advance(2_000);
+    await subscriber.follow([n1]);
+    expect(subscriber.deliveredKeys.slice(0, 3)).toEqual(KEYS);
+    expect([...subscriber.values.keys()]).toEqual(["b", "c"]);
+  },
+);

@@ -106,7 +106,9 @@ describe("kv watch", () => {
     );
     const result = await kv(["watch", "k", "-e", node.url]);
     expect(result.stdout.toString()).toBe("a\nb\n");
-    expect(result.stderr).toMatch(/^kv: .*\[overloaded\]; retrying the watch\nkv: .*\[internal\]/);
+    expect(result.stderr).toMatch(
+      /^kv: .*\[overloaded\]; retrying the watch\nkv: caught up\nkv: .*\[internal\]/,
+    );
   });
 
   test("exits with 130 on SIGINT", async () => {
