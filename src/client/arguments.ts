@@ -60,6 +60,18 @@ const KINDS: ReadonlyMap<string, Kind> = new Map([
   ["since", TEXT],
   ["waitMs", MS],
   ["onStatus", CALLBACK],
+  ["onChange", CALLBACK],
+  [
+    "bytesMax",
+    { takes: "a positive number", fits: (value) => isNumber(value) && Number(value) > 0 },
+  ],
+  [
+    "staleMsMax",
+    {
+      takes: "at least 1000 milliseconds",
+      fits: (value) => isNumber(value) && Number(value) >= 1_000,
+    },
+  ],
   ["values", FLAG],
   ["metadata", FLAG],
   ["durability", TEXT],

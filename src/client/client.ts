@@ -107,6 +107,8 @@ import {
   type KeyInBucket,
   type TransactOptions,
 } from "./transactions/transactions.ts";
+import { LiveCopy } from "./live-copy/live-copy.ts";
+import type { LiveCopyOptions } from "./live-copy/options.ts";
 import { Requests } from "./requests.ts";
 import { entriesOf, keysOf, ListResumption, pagesOf } from "./prefix/listing.ts";
 import { linkSignals, withEitherSignal } from "./shared-signal.ts";
@@ -519,6 +521,18 @@ export class KvClient implements AsyncDisposable {
   ): AsyncGenerator<ChangeEvent<Change>, never, undefined> {
     const { signal } = options;
     return subscribe(copyOfOptions(options), (request) => this.#feedPage(bucket, request, signal));
+  }
+
+  /**
+   * Keeps the keys of a bucket or prefix in memory, and follows their changes until you close the copy or the client.
+   * Requires the bucket's change feed. Await the copy's `ready` before you read it. Each copy uses one connection.
+   */
+  liveCopy(bucket: string, options: LiveCopyOptions = {}): LiveCopy {
+    return new LiveCopy(bucket, copyOfOptions(options), {
+      ...this.#modules,
+      closing: this.#closing.signal,
+      fetchPage: (request, signal) => this.#feedPage(bucket, request, signal),
+    });
   }
 
   /** Returns one page of the bucket's change feed, starting at `since`. */

@@ -28,6 +28,8 @@ import { roundedIntegerIn } from "./calls/json-text.ts";
 import type { ChangedValue } from "./calls/changes-page.ts";
 import type { KeyValue, ValuesPage } from "./calls/list-page.ts";
 import type { Failures } from "./failures.ts";
+import type { LiveCopy } from "./live-copy/live-copy.ts";
+import { DECODE, type LiveCopyOptions, type LiveValue } from "./live-copy/options.ts";
 import type { DeletePrefixOptions, DeletePrefixResult } from "./prefix/delete-prefix.ts";
 import type { CountOptions } from "./prefix/scan.ts";
 import {
@@ -57,6 +59,7 @@ interface Client {
   listPage(options: ListOptions & { values: true }): Promise<ValuesPage>;
   watch(key: Key, options: WatchOptions): AsyncIterable<ReadResult>;
   changes(bucket: string, options: { values: true }): AsyncIterable<ChangeEvent<ChangedValue>>;
+  liveCopy(bucket: string, options: object): unknown;
 }
 
 /** The options that the handle sets itself. */
@@ -68,7 +71,7 @@ const CALLBACKS = ["merge", "onInvalid"] as const;
 export interface JsonBucketOptions<T> {
   /** Combines two or more siblings, in no particular order. Without it, reading a key that has siblings throws. */
   readonly merge?: ((siblings: readonly T[]) => T) | undefined;
-  /** With it, listings, `watch` and `changes` skip a value that is not JSON or would be rounded, and report it here. */
+  /** With it, listings, feeds and live copies skip a value that is not JSON or would be rounded, and report it here. */
   readonly onInvalid?: ((error: TypeError, key: Key) => void) | undefined;
 }
 
@@ -241,6 +244,17 @@ export class JsonBucket<T = unknown> {
   /** Subscribes to the bucket's change feed, with values. */
   changes(options: InBucket<ChangesOptions> = {}): AsyncGenerator<JsonChange<T>, void> {
     return this.#changes(copyOfOptions(options));
+  }
+
+  /** Keeps the bucket's values, or those under a prefix, in memory and up to date. */
+  liveCopy(options: LiveCopyOptions<T> = {}): LiveCopy<T> {
+    checkAbsent(options, FIXED);
+    const decode = (stored: LiveValue): T | undefined => {
+      const contents = stored.kind === "value" ? [stored] : stored.siblings;
+      return this.#skips(stored.key, contents) ? undefined : this.#decode(stored.key, contents);
+    };
+    const decoding = { ...spreadable(options), [DECODE]: decode };
+    return this.#client.liveCopy(this.name, decoding) as LiveCopy<T>;
   }
 
   /** Internal: what `in` of a transaction needs. */

@@ -66,6 +66,13 @@ export type {
   MetadataPage,
   ValuesPage,
 } from "./calls/list-page.ts";
+export type { LiveCopy } from "./live-copy/live-copy.ts";
+export type {
+  LiveChange,
+  LiveCopyOptions,
+  LiveCopyStatus,
+  LiveValue,
+} from "./live-copy/options.ts";
 export type {
   DeletePrefixOptions,
   DeletePrefixProgress,

@@ -151,6 +151,14 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
     title: "The holder must stop",
     doc: "A renewal was rejected or not confirmed in time, the key was deleted or replaced, or the client was closed. Another holder may start soon. Stop the work, and acquire the lock again. If it happens without an outage, raise `ttlSeconds` (`--ttl`) above the process's longest pause.",
   },
+  "copy-stale": {
+    title: "The live copy may be out of date",
+    doc: "The client's live copy is not complete yet, was last confirmed longer ago than its `staleMsMax`, or is closed. Await its `ready` before the first read. An open copy catches up by itself, and its `status` says what it is waiting for.",
+  },
+  "copy-too-large": {
+    title: "The live copy has outgrown its limit",
+    doc: "Its keys and values, with 512 bytes extra for each key, exceed `bytesMax` (default 64 MiB), so the copy has ended. Create a new one with a higher `bytesMax` or a longer `prefix`.",
+  },
   "value-too-large": {
     title: "The value is too large",
     doc: "The limit is the bucket's `valueBytesMax` (default 1 MiB), or 16 KiB for a write with `wait` and for the client's locks, elections and registrations. The proxy also returns this for a batch or transaction above 4 MiB. Split the value, or store it elsewhere and keep a reference to it here.",

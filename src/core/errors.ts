@@ -55,6 +55,8 @@ export const ERRORS = {
   contention: { status: undefined, outcome: "not-applied", retry: "after" },
   "lock-held": { status: undefined, outcome: "not-applied", retry: "after" },
   "lease-lost": { status: undefined, outcome: "unknown", retry: "no" },
+  "copy-stale": { status: undefined, outcome: "not-applied", retry: "after" },
+  "copy-too-large": { status: undefined, outcome: "not-applied", retry: "no" },
   "value-too-large": { status: 413, outcome: "not-applied", retry: "no" },
   "batch-too-large": { status: 413, outcome: "not-applied", retry: "no" },
   "uri-too-long": { status: 414, outcome: "not-applied", retry: "no" },

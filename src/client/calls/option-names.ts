@@ -45,6 +45,7 @@ export const OPTIONS = {
   repair: { own: [...CALL, "r"], shared: QUORUMS },
   explain: { own: CALL, shared: QUORUMS },
   changes: { own: [...CHANGES, "onStatus"] },
+  liveCopy: { own: ["prefix", "bytesMax", "staleMsMax", "onChange", "onStatus", "signal"] },
   changesPage: { own: [...CHANGES, "waitMs"] },
   // `checkBatchBucket` and the method's own arguments see to it that `bucket` misleads nobody.
   request: { own: REQUEST, shared: ["bucket"] },

@@ -169,7 +169,8 @@ export function testExampleApplications(examples: () => string): void {
     await app.waitForOutput(/flags: {"dark-mode":"on","new-checkout":"10%"}\n$/);
     await readme.run(); // Delete dark-mode.
     await app.waitForOutput(/flags: {"new-checkout":"10%"}\n$/);
-    expect([app.child.exitCode, app.stderr]).toEqual([null, ""]);
+    expect(app.child.exitCode).toBeNull();
+    expect(app.stderr).toMatch(/^(status: \w+\n)*$/);
   });
 
   test("leader election: with one node down, a paused leader is replaced and cannot overwrite its successor's write", async () => {

@@ -13,6 +13,7 @@ const PAGES = [
   "docs/build/change-feed.md",
   "docs/build/counters.md",
   "docs/build/listings.md",
+  "docs/build/live-copy.md",
   "docs/build/locks.md",
   "docs/build/quorums.md",
   "docs/build/read-and-write.md",

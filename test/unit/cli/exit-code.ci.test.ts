@@ -49,6 +49,8 @@ const EXPECTED: Readonly<Record<ErrorCode, number>> = {
   contention: 1,
   "lock-held": 4,
   "lease-lost": 10,
+  "copy-stale": 1,
+  "copy-too-large": 1,
   "value-too-large": 2,
   "batch-too-large": 2,
   "uri-too-long": 2,
