@@ -7,7 +7,7 @@ import { Quotas, type CheckedWrite, type QuotasModules } from "./quotas.ts";
 import { ResponseBudget } from "./response-budget.ts";
 import { WriteBudget } from "./write-budget.ts";
 
-/** Smaller values bypass the write budget, so that many of them together do not queue behind large values. */
+/** A batch's smaller values bypass the write budget, so that many of them together do not queue behind large values. */
 const UNBUDGETED_VALUE_BYTES_MAX = 1024;
 
 export interface BudgetsOptions extends AdmissionOptions {
@@ -56,7 +56,7 @@ export class Budgets {
 
   /** If not, a single write can skip {@link run}, as most do. */
   appliesTo(write: CheckedWrite): boolean {
-    return this.quotas.appliesTo(write) || this.#writes.appliesTo(budgetedBytesOf(write));
+    return this.quotas.appliesTo(write) || this.#writes.appliesTo(budgetedBytesOf(write, 0));
   }
 
   /** @throws KvError `overloaded`, `quota-exceeded` */
@@ -83,7 +83,7 @@ export class Budgets {
       let bytes = 0;
       for (const write of writes) {
         if (write instanceof KvError) size -= 1;
-        else bytes += budgetedBytesOf(write);
+        else bytes += budgetedBytesOf(write, isAtomic ? 0 : UNBUDGETED_VALUE_BYTES_MAX);
       }
       // 2. The keys of all batches, or of all transactions.
       using _keys = size > 0 ? await keys?.queue.acquire({ ...claim, size }) : undefined;
@@ -103,8 +103,8 @@ export class Budgets {
   }
 }
 
-function budgetedBytesOf({ content, wait }: CheckedWrite): number {
+function budgetedBytesOf({ content, wait }: CheckedWrite, freeBytesMax: number): number {
   const bytes = content?.value.length ?? 0;
   // A write with `wait` has already queued for its key, and its value is limited in size.
-  return wait === undefined && bytes > UNBUDGETED_VALUE_BYTES_MAX ? bytes : 0;
+  return wait === undefined && bytes > freeBytesMax ? bytes : 0;
 }

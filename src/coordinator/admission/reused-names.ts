@@ -1,7 +1,7 @@
 import { generationOf, type BucketNames } from "../../core/buckets/removals.ts";
 import type { BucketName } from "../../core/ids.ts";
 import { sleep, type Clock, type Instant } from "../../ports/clock.ts";
-import type { SentRequest } from "../../ports/operations.ts";
+import type { RequestArrival, SentRequest } from "../../ports/operations.ts";
 
 /** The close of an abandoned connection follows its request, and is read in a later turn of the event loop. */
 const CLOSE_WAIT_MS = 20;
@@ -32,6 +32,7 @@ export class ReusedNames {
   readonly #removedAt = new Map<BucketName, Instant>();
   /** `#removedAt` has every removal since then. */
   #completeSince: Instant;
+  readonly #closeWaits = new WeakMap<RequestArrival, Promise<void>>();
 
   constructor(config: BucketNames, clock: Clock) {
     this.#config = config;
@@ -56,11 +57,12 @@ export class ReusedNames {
   /**
    * Waits until a client's close would have been read, which {@link isDelayed} needs.
    *
-   * @returns undefined unless the request may be older than its bucket
+   * @returns undefined unless the request may be older than its bucket. The steps of a batch share one wait.
    */
   awaitClientClose(request: SentRequest): Promise<void> | undefined {
-    const isUndecided = this.#mayPredate(request) && request.arrival !== undefined;
-    return isUndecided ? sleep(this.#clock, CLOSE_WAIT_MS) : undefined;
+    const { arrival } = request;
+    if (arrival === undefined || !this.#mayPredate(request)) return undefined;
+    return this.#closeWaits.getOrInsertComputed(arrival, () => sleep(this.#clock, CLOSE_WAIT_MS));
   }
 
   /**

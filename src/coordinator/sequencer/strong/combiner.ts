@@ -3,7 +3,6 @@ import { TurnoverMap } from "../../../core/limits/turnover-map.ts";
 import type { SequencerResponse } from "../../../core/messages/sequencer.ts";
 import { reserveWriteOf } from "../../../core/usage/reserve-writes.ts";
 import { RECENT_MAX } from "../../../core/version/recent-writes.ts";
-import type { Instant } from "../../../ports/clock.ts";
 import { KEY_BUSY, type HeldLock } from "../lock-key.ts";
 import { notSequenced, type SequencerPlan } from "../sequencer-plan.ts";
 import { IncrementBatch, type IncrementPlan } from "./increment-batch.ts";
@@ -150,7 +149,7 @@ export class Combiner {
       } finally {
         lock.unlock();
       }
-      this.#respond(group, responses, lock.startBy);
+      this.#respond(group, responses);
     } catch (error) {
       for (const member of group.members) member.reject(error);
     }
@@ -172,19 +171,17 @@ export class Combiner {
     return areIncrements ? new IncrementBatch(plans, modules) : new WriteBatch(plans, modules);
   }
 
-  /** @param startBy the leader's. After that, its coordinator had better try another replica. */
-  #respond(
-    { leader, members, writes }: Group,
-    responses: readonly SequencerResponse[],
-    startBy: Instant,
-  ): void {
+  /**
+   * A failed read is retried alone. It may have failed only because of the writes in its group, which a nearly full
+   * disk refuses.
+   */
+  #respond({ members, writes }: Group, responses: readonly SequencerResponse[]): void {
     members.forEach(({ plan, resolve }, at) => {
       const { action, opContext, step } = plan;
       const response = responses[at];
       assert(response !== undefined, "every member of a batch has a response");
       const isFailedRead = response.kind === "failed" && action === "read" && step === undefined;
-      const until = plan === leader ? startBy : opContext.deadline.endsAt;
-      resolve(isFailedRead && writes > 0 && !opContext.isPast(until) ? "retry-alone" : response);
+      resolve(isFailedRead && writes > 0 && !opContext.isPast() ? "retry-alone" : response);
     });
   }
 

@@ -21,6 +21,7 @@ function observer() {
   const create = (name: string, isMissed = false): void =>
     apply({ kind: "put", name: parseBucketName(name), properties: {}, expect: "any" }, isMissed);
   return {
+    names,
     create,
     createAndRemove(name: string, { isMissed = false } = {}): void {
       create(name, isMissed);
@@ -60,4 +61,17 @@ test("a name is refused if its earlier bucket came and went in versions that the
   node.create("unrelated");
   node.create("orders");
   expect(isRefused()).toBe(true);
+});
+
+test("the steps of one request share one wait for its client's close", () => {
+  const node = observer();
+  const { names } = node;
+  node.createAndRemove("orders");
+  node.create("orders");
+  const sent = { bucket: parseBucketName("orders"), sentAfter: 0 };
+  const arrival = { receivedAt: 10, showsDelay: false };
+  const first = names.awaitClientClose({ ...sent, arrival });
+  expect(first).toBeInstanceOf(Promise);
+  expect(names.awaitClientClose({ ...sent, arrival })).toBe(first);
+  expect(names.awaitClientClose({ ...sent, arrival: { ...arrival } })).not.toBe(first);
 });
