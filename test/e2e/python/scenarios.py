@@ -500,7 +500,8 @@ def test_traps() -> None:
     etag = send("PUT", "kv/app/t+a").headers["ETag"]
     equal(send("GET", "kv/app/?prefix=t+").json()["keys"], [])
     equal(send("GET", "kv/app/?prefix=t%2B").json()["keys"], [{"key": "t+a"}])
-    assert "keys" in send("GET", "kv/app/").json()
+    equal(send("GET", "kv/app/").status, 400)
+    assert "keys" in send("GET", "kv/app/?prefix=").json()
 
     equal(send("PUT", "kv/app/t+a", If_Match=etag.strip('"')).status, 400)
     equal(send("PATCH", "kv/app/t+a?ttl=60", If_Match=etag).status, 204)
