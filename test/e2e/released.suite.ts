@@ -111,15 +111,10 @@ const CURSORS = [
   { file: "cursor", unread: {} },
   { file: "cursor-in-snapshot", unread: { kept: "before" } },
 ];
-/** The first release, the last two, and the one with tests of its own features. */
-const COMMITS_IN_CI: readonly string[] = [
-  "bbc5f6d",
-  RELEASE_0_7.commit,
-  RELEASE_0_11.commit,
-  RELEASE_0_12.commit,
-];
-/** Two releases below the baseline, of which one has voters. The others start without n1 in the slow tier. */
-const COMMITS_WITHOUT_N1_IN_CI: readonly string[] = ["bbc5f6d", RELEASE_0_11.commit];
+/** The first release, the last, and the one with tests of its own features. */
+const COMMITS_IN_CI: readonly string[] = ["bbc5f6d", RELEASE_0_7.commit, RELEASE_0_12.commit];
+/** A release below the baseline. The others start without n1 in the slow tier. */
+const COMMITS_WITHOUT_N1_IN_CI: readonly string[] = ["bbc5f6d"];
 /** The key that make-unfinished.sh adds. */
 const LATE = { late: valuesFor("value") };
 

@@ -1,8 +1,8 @@
 // A directed schedule is a scripted simulation that delays chosen messages or crashes a node at a chosen moment. It
-// must pass on the normal build, and fail on each mutant (a build with a deliberate bug) in its `catches` list.
+// must pass on the normal build, and fail on each mutant (a build with a deliberate bug) in its `catches` list
+// (../mutants.slow.test.ts).
 import { describe, expect, test } from "vitest";
 import { MUTANTS } from "../../support/mutants/table.ts";
-import { runSimulator } from "../campaigns/sim-process.ts";
 import { SCHEDULES } from "./schedules.ts";
 
 const LISTED_MUTANTS = [...new Set(SCHEDULES.flatMap(({ catches }) => catches))];
@@ -22,19 +22,4 @@ describe("scripted simulations", () => {
     );
     expect(uncovered).toEqual([]);
   });
-
-  // A mutant has `seeds` if random runs can detect it. ../mutants.slow.test.ts runs the scripts of all other mutants.
-  const listedMutantsWithSeeds = LISTED_MUTANTS.filter(
-    (name) => MUTANTS.get(name)?.seeds !== undefined,
-  );
-  test.each(listedMutantsWithSeeds)(
-    "the deliberate bug %s is detected by every script that targets it",
-    async (name) => {
-      // "directed" stands for the script's own assertions. The simulator exits with 0 if the mutant is detected.
-      const checkers = [...(MUTANTS.get(name)?.checkers ?? []), "directed"];
-      const args = ["--directed", "--catching", name, "--caught-by", checkers.join(",")];
-      const { status, output } = await runSimulator(args, name);
-      expect(status, output).toBe(0);
-    },
-  );
 });
