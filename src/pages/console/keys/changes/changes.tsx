@@ -46,14 +46,15 @@ function LiveChanges({ bucket: { name }, prefix }: ChangesProps) {
   useEffect(() => {
     if (changes.length > 0) outdateListings();
   }, [changes]);
+  const isPartial = subscriber.isPartial.value && !isPaused && error === null;
   const where = prefix === "" ? name : `${name}, prefix ${labelOf(prefix)}`;
   return (
     <Card
       title={`Change feed: ${where}`}
       aside={
         <div class="row">
-          <Badge tone={isPaused ? "quiet" : error === null ? "good" : "bad"}>
-            {isPaused ? "Paused" : error === null ? "Live" : "Interrupted"}
+          <Badge tone={isPaused ? "quiet" : error !== null ? "bad" : isPartial ? "warn" : "good"}>
+            {isPaused ? "Paused" : error !== null ? "Interrupted" : isPartial ? "Partial" : "Live"}
           </Badge>
           <button type="button" onClick={() => setPaused(!isPaused)}>
             {isPaused ? "Resume" : "Pause"}
@@ -63,6 +64,11 @@ function LiveChanges({ bucket: { name }, prefix }: ChangesProps) {
     >
       <div class="stack">
         {error !== null && <ErrorNotice error={error} />}
+        {isPartial && (
+          <Notice tone="warn">
+            Some partitions have no quorum. Their changes will appear when their replicas are back.
+          </Notice>
+        )}
         {subscriber.hasGap.value && (
           <Notice tone="quiet">
             Some changes are missing from this list: the cluster could not resume the change feed,

@@ -11,6 +11,8 @@ export interface ChangesResponse {
   readonly cursor: string;
   /** Whether the subscriber has caught up. */
   readonly current: boolean;
+  /** Some partitions have no quorum, so their changes come later. */
+  readonly partial?: true;
 }
 
 /** @param values whether to include the value with each change */
@@ -30,8 +32,9 @@ export class Subscriber {
   readonly #read: ReadChanges;
   readonly #changes = signal<readonly NumberedChange[]>([]);
   readonly #hasGap = signal(false);
+  readonly #isPartial = signal(false);
   #cursor = "now";
-  #isCurrent = true;
+  #isBehind = false;
   #count = 0;
   /** The feed can deliver a change more than once. */
   readonly #delivered = new RecentlyDelivered();
@@ -49,13 +52,20 @@ export class Subscriber {
     return this.#hasGap;
   }
 
+  /** Whether the changes of some partitions are delayed, because those have no quorum. */
+  get isPartial(): ReadonlySignal<boolean> {
+    return this.#isPartial;
+  }
+
   /** Makes one long-poll request, and adds its changes to the list. */
   async poll(end: AbortSignal): Promise<void> {
     // Omit the values while catching up, to reach the end sooner.
-    const { changes, cursor, current } = await this.#read(this.#cursor, this.#isCurrent, end);
+    const response = await this.#read(this.#cursor, !this.#isBehind, end);
+    const { changes, cursor, current, partial = false } = response;
     end.throwIfAborted();
     this.#cursor = cursor;
-    this.#isCurrent = current;
+    this.#isBehind = !current && !partial;
+    this.#isPartial.value = partial;
     const added = changes
       .map(changeOf)
       .filter(({ key, state }) => this.#delivered.add(key, state))
@@ -70,6 +80,6 @@ export class Subscriber {
   skip(): void {
     this.#hasGap.value = true;
     this.#cursor = "now";
-    this.#isCurrent = true;
+    this.#isBehind = false;
   }
 }

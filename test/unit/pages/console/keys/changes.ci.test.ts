@@ -51,6 +51,14 @@ describe("the console's change feed subscriber", () => {
     ]);
   });
 
+  test("reports that the feed is partial until it is complete, and requests values meanwhile", async () => {
+    const partial = { changes: [], cursor: "c1", current: false, partial: true } as const;
+    const during = await pollThrough(partial, partial);
+    expect([during.subscriber.isPartial.value, during.params[1]]).toEqual([true, ["c1", true]]);
+    const after = await pollThrough(partial, { changes: [], cursor: "c2", current: true });
+    expect(after.subscriber.isPartial.value).toBe(false);
+  });
+
   test("reports a gap after it skips ahead to the current end of the feed", async () => {
     const { subscriber } = await pollThrough({ changes: [], cursor: "c1", current: true });
     expect(subscriber.hasGap.value).toBe(false);
