@@ -719,9 +719,9 @@ paths:
         change, in its current state; this includes deletes and expiries. Changes to different keys are not ordered,
         and of several changes in quick succession only the last may appear. A cursor is valid at every node.
 
-        While some partitions have no quorum, a request with a cursor gets the changes of the others, marked `partial`.
-        A long poll returns as soon as that begins or ends. Without `wait`, a request after a partial response gets
-        `read-unavailable` if there is no further change.
+        While some partitions have no quorum, a long poll with a cursor gets the changes of the others, marked
+        `partial`. It returns when that begins or ends. A request without `wait` fails instead, unless it has
+        `Prefer: partial`. A stream that stays partial for 15 seconds ends, so that the client can try another node.
 
         With `Accept: text/event-stream`, the response is an endless stream of server-sent events, and `limit`, `wait`
         and `timeout` are not allowed. The data of each event is one item of `changes`. A `current` event means that
@@ -736,6 +736,7 @@ paths:
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/LastEventId"
+        - $ref: "#/components/parameters/PreferPartial"
       responses:
         "200": { $ref: "#/components/responses/Changes" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -763,6 +764,7 @@ paths:
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/LastEventId"
+        - $ref: "#/components/parameters/PreferPartial"
       responses:
         "200": { $ref: "#/components/responses/Changes" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -2512,6 +2514,12 @@ components:
         `since`, the feed starts with an initial snapshot of all keys.
       schema: { type: string, pattern: "^[A-Za-z0-9_-]+$" }
       example: now
+    PreferPartial:
+      name: Prefer
+      in: header
+      description: With `partial`, a request without `wait` accepts a partial response too. Other preferences are ignored.
+      schema: { type: string }
+      example: partial
     LastEventId:
       name: Last-Event-ID
       in: header

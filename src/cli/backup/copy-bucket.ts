@@ -24,8 +24,6 @@ import { RowNumbers } from "./row-numbers.ts";
 
 /** How long to try to catch up with a change feed before giving up. */
 const CATCH_UP_MS_MAX = 15 * 60_000;
-/** How long to wait for a feed that lacks some partitions, as during a restart. */
-const PARTIAL_MS_MAX = 5_000;
 const PROBE_MS = 1_000;
 const CONCURRENT_READS = 128;
 
@@ -212,15 +210,11 @@ export class BucketCopier {
   async #catchUp(): Promise<void> {
     const { name } = this.#bucket;
     const deadline = performance.now() + CATCH_UP_MS_MAX;
-    let partialSince: number | undefined;
     for (;;) {
       this.#fromMs = await this.#modules.time.before();
       const page = await this.#nextPage();
       await this.append(page);
       if (page.isCurrent) return;
-      partialSince = page.isPartial ? (partialSince ?? performance.now()) : undefined;
-      if (partialSince !== undefined && performance.now() - partialSince >= PARTIAL_MS_MAX)
-        throw new KvError("read-unavailable", `some partitions of bucket '${name}' have no quorum`);
       if (performance.now() < deadline) continue;
       throw new CliError(
         EXIT.unavailable,

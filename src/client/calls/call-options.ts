@@ -14,6 +14,8 @@ export const SHARED_START = Symbol("course");
 export const RESTORE_START = Symbol("restore start");
 /** Internal option through which `kv` sends `expiresBy`. */
 export const EXPIRES_BY = Symbol("expires by");
+/** Internal option through which a subscriber gets partial pages of a change feed without `waitMs` too. */
+export const ACCEPTS_PARTIAL = Symbol("accepts partial");
 /** Internal option of an `update` whose function returns JSON text. */
 export const IS_JSON = Symbol("is JSON");
 /** Internal: the write fails with `condition-unmet` if its key is a held lease. Registered for the adapters' bundles. */
@@ -111,6 +113,8 @@ export interface ChangesOptions extends RequestOptions {
 }
 
 export interface ChangesPageOptions extends Omit<ChangesOptions, "onStatus"> {
+  /** @internal */
+  readonly [ACCEPTS_PARTIAL]?: boolean | undefined;
   /** How long a node may wait for a change if there is none yet, up to 29,000. Default 0. */
   readonly waitMs?: number | undefined;
 }

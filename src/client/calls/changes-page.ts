@@ -6,7 +6,7 @@ import type { Conflict, Found } from "../responses/reading.ts";
 import { contentsIn, type Contents } from "../responses/value-fields.ts";
 import { checkWord } from "../arguments.ts";
 import type { Call } from "../sending/call.ts";
-import type { ChangesPageOptions } from "./call-options.ts";
+import { ACCEPTS_PARTIAL, type ChangesPageOptions } from "./call-options.ts";
 import { keyOf } from "./list-page.ts";
 import { keyBytes, percentText } from "./target.ts";
 
@@ -42,7 +42,7 @@ export interface ChangesPage<Item extends Change = Change> {
   readonly startCursor?: string | undefined;
   /** The subscriber has caught up: there were no further changes when the nodes were queried. */
   readonly isCurrent: boolean;
-  /** Some partitions have no quorum, so the page is not current. Later pages have their changes. */
+  /** Only with `waitMs`: some partitions have no quorum, so the page is not current. Later pages have their changes. */
   readonly isPartial?: true | undefined;
 }
 
@@ -55,7 +55,7 @@ export function changesCall(
   return {
     method: "GET",
     target: targetOf(bucket, options),
-    headers: {},
+    headers: options[ACCEPTS_PARTIAL] === true ? { prefer: "partial" } : {},
     body: undefined,
     isLongPoll: waitMs !== undefined,
     waitMs,

@@ -1,5 +1,6 @@
 import type { KvError } from "../../core/errors.ts";
 import {
+  ACCEPTS_PARTIAL,
   IDEMPOTENT,
   type ChangesOptions,
   type ChangesPageOptions,
@@ -18,8 +19,6 @@ export interface PageRequest {
   readonly query: ChangesPageOptions;
   /** The time for the first attempt of a query without `waitMs`, which may have to wait for its turn. */
   readonly catchUpMs: number;
-  /** A retry must wait too, because a partial feed responds to any other request with an error. */
-  readonly isPartial: boolean;
   readonly onRetry: (error: KvError) => void;
 }
 
@@ -45,9 +44,13 @@ export async function* feedPages<Item extends Change>(
   let cursor = since;
   let state: "current" | "behind" | "partial" = "behind";
   for (;;) {
-    const query = { ...options, since: cursor, ...(state !== "behind" && { waitMs }) };
-    const isPartial: boolean = state === "partial";
-    const page: ChangesPage<Item> = await fetchPage({ query, catchUpMs, isPartial, onRetry });
+    const query: ChangesPageOptions = {
+      ...options,
+      since: cursor,
+      [ACCEPTS_PARTIAL]: true,
+      ...(state !== "behind" && { waitMs }),
+    };
+    const page: ChangesPage<Item> = await fetchPage({ query, catchUpMs, onRetry });
     yield page;
     ({ cursor } = page);
     state = page.isCurrent ? "current" : page.isPartial ? "partial" : "behind";
@@ -59,7 +62,7 @@ export async function* feedPages<Item extends Change>(
 export function fetchPersistently(
   client: Client,
   bucket: string,
-  { query, catchUpMs, isPartial, onRetry }: PageRequest,
+  { query, catchUpMs, onRetry }: PageRequest,
   signal: AbortSignal,
 ): Promise<ChangesPage> {
   const withoutWait = (attemptTimeoutMs: number) => ({
@@ -67,6 +70,6 @@ export function fetchPersistently(
     attemptTimeoutMs,
   });
   const call = query.waitMs === undefined ? withoutWait(catchUpMs) : changesCall(bucket, query);
-  const retriedAs = isPartial ? undefined : withoutWait(WAIT_MS_MAX);
+  const retriedAs = withoutWait(WAIT_MS_MAX);
   return client[IDEMPOTENT]({ ...call, retriedAs, onRetry }, { timeoutMs: Infinity, signal });
 }

@@ -67,6 +67,11 @@ const CATCH_UP: PageQueueOptions = {
 const QUEUE_SHARE = 3 / 4;
 /** How often a long poll on a partial feed tries again. Nothing notifies it of the end of a resync. */
 const PARTIAL_RETRY_MS = 2_000;
+/**
+ * How long a long poll is held if its only news is that the feed has become partial or complete. Nodes may disagree on
+ * that while a link is cut, and a client that alternates between them would spin.
+ */
+const STATE_CHANGE_WAIT_MS = 500;
 /** How long to wait for an unreachable member to restart before the feed continues without it. */
 const RESTART_MS_MAX = 60_000;
 /** Safety margin for nodes that disagree on which tombstones have been garbage-collected. */
@@ -146,6 +151,7 @@ export class ChangeFeed {
     const { admission, clock, isEnding, subscribers } = this.#modules;
     const { bucket, prefix, timeoutMs, waitMs } = request;
     const until = clock.now() + waitMs;
+    const stateChangeUntil = Math.min(until, clock.now() + STATE_CHANGE_WAIT_MS);
     // A client that sets no timeout prefers waiting to failing.
     const queueMs =
       timeoutMs === undefined ? Infinity : QUEUE_SHARE * admission.timeoutMs(timeoutMs);
@@ -171,14 +177,11 @@ export class ChangeFeed {
         startCursor ??= page.startCursor;
         // Subscribers that share a page return the same object, which is then encoded once.
         result = startCursor === page.startCursor ? page : { ...page, startCursor };
-        const leftMs = until - clock.now();
         if (result.changes.length > 0 || isEnding()) return result;
         const isPartial = result.partial !== undefined;
         const isAtEnd: boolean = result.isCurrent || result.partial?.isAtEnd === true;
         // That the feed has become partial, or complete again, is news too.
-        if (isAtEnd && isPartial !== wasPartial) return result;
-        // A client that reads until it is current would request empty pages in a busy loop.
-        if (isAtEnd && isPartial && waitMs === 0) throw onlyPartial();
+        const leftMs = (isPartial === wasPartial ? until : stateChangeUntil) - clock.now();
         if (isAtEnd && leftMs <= 0) return result;
         // An empty page that has moved the cursor is progress, which the client must get before it gives up.
         const isOver = clock.now() >= queueUntil || request.hasLeft?.() === true;
@@ -361,11 +364,5 @@ export class ChangeFeed {
 
 function unavailable(unresponsive: readonly NodeId[]): KvError {
   const detail = `too few members can serve the change feed (${unresponsive.join(", ")} cannot be reached)`;
-  return new KvError("read-unavailable", detail);
-}
-
-function onlyPartial(): KvError {
-  const detail =
-    "too few members can serve the change feed of some partitions, and the others have no further changes";
   return new KvError("read-unavailable", detail);
 }

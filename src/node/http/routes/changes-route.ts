@@ -18,6 +18,8 @@ import type { RouteModules } from "./route.ts";
 const TIMEOUT_MS = 2_000;
 /** The part of the timeout that is reserved for the final read. */
 const FINAL_READ_MS = 250;
+/** `Prefer: partial` (RFC 7240). Nodes of 0.12.0 ignore it, whereas they would reject a parameter. */
+const PREFERS_PARTIAL = /(?:^|,)[ \t]*partial[ \t]*(?:[,;]|$)/i;
 /** The bodies of the pages that are being sent. Subscribers with the same cursor get the same page object. */
 const BODIES = new WeakMap<ChangesResult, Promise<Uint8Array>>();
 
@@ -33,6 +35,9 @@ export async function handleChanges(exchange: Exchange, modules: RouteModules): 
   const { prefix = EMPTY_BYTES, since, limit = LIST_LIMIT_MAX, values: withValues } = parameters;
   const traced = { requestId, traceparent, span, user };
   const hasLeft = (): boolean => exchange.hasClientClosed;
+  // A client that reads without waiting until it is current, as a backup does, needs an error to back off or give up.
+  const acceptsPartial =
+    isStream || parameters.wait || PREFERS_PARTIAL.test(String(request.headers["prefer"] ?? ""));
   const requested = {
     ...traced,
     bucket,
@@ -41,7 +46,7 @@ export async function handleChanges(exchange: Exchange, modules: RouteModules): 
     limit,
     withValues,
     hasLeft,
-    acceptsPartial: true,
+    acceptsPartial,
   };
   if (isStream) return streamChanges(exchange, requested, modules);
   exchange.access.charge(1);

@@ -25,6 +25,8 @@ const RECONNECT_MS = 1_000;
 /** The retry interval and time limit for temporary failures. After that the client can try another node. */
 const RETRY_INTERVAL_MS = 500;
 const RETRY_MS_MAX = 5_000;
+/** How long a stream may stay partial. Only this node may lack the quorums, so the client should then try another. */
+const PARTIAL_MS_MAX = 15_000;
 /** The size of one chunk. The stream yields to the event loop between chunks. */
 const PIECE_LENGTH = 64 * 1024;
 
@@ -56,13 +58,17 @@ export async function streamChanges(
   try {
     // If the first page failed temporarily, this throws again, and the client gets the error as an event.
     let page = await firstRead;
+    let partialUntil: number | undefined;
     for (;;) {
       for (const piece of events.piecesOf(page)) {
         await stream.send(piece);
         await nextTurn();
       }
       if (stream.isOver || exchange.hasClientClosed) return stream.end();
-      const waitMs = page.isCurrent || page.partial !== undefined ? HEARTBEAT_MS : 0;
+      partialUntil = page.partial && (partialUntil ?? performance.now() + PARTIAL_MS_MAX);
+      const leftMs = Math.ceil((partialUntil ?? Infinity) - performance.now());
+      if (leftMs <= 0) throw partialTooLong();
+      const waitMs = page.isCurrent || page.partial ? Math.min(HEARTBEAT_MS, leftMs) : 0;
       const next = { ...requested, since: page.cursor, waitMs };
       page = await nextPage(exchange, next, modules);
     }
@@ -87,6 +93,12 @@ function preamble(since: string | undefined, firstPage: ChangesResult | undefine
   const id = since === "now" ? firstPage?.cursor : (since ?? firstPage?.startCursor);
   const retryLine = `retry: ${RECONNECT_MS}\n`;
   return id === undefined ? retryLine : `${retryLine}id: ${id}\n`;
+}
+
+function partialTooLong(): KvError {
+  const detail =
+    "this node reaches too few members to serve the change feed of some partitions; resume at any node";
+  return new KvError("read-unavailable", detail);
 }
 
 function isTransient(error: unknown): boolean {

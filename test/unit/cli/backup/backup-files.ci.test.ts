@@ -4,7 +4,7 @@
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import * as fc from "fast-check";
-import { beforeEach, describe, expect, test, vi } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
 import { BackupWriter } from "../../../../src/cli/backup/backup-writer.ts";
 import { Chain } from "../../../../src/cli/backup/chain.ts";
 import { LatestRows } from "../../../../src/cli/backup/latest-rows.ts";
@@ -52,23 +52,6 @@ async function verifyBackup(path: string): Promise<void> {
   await using chain = await Chain.open(path);
   await verifyChain(chain, { signal: SIGNAL, onRead: () => undefined });
 }
-
-test("a backup outlasts a change feed that is partial for a moment, and fails if it stays so", async () => {
-  const bucket = new FakeBucket("feed");
-  bucket.isPartial = true;
-  bucket.onPage = () => {
-    if (bucket.stored.size === 3) bucket.isPartial = false;
-    bucket.put(`k${bucket.stored.size}`, "v");
-  };
-  await backUp("1.backup.gz", [bucket]);
-  expect(await restored(join(folder, "1.backup.gz"), ["feed"])).toEqual(rowsOf(bucket));
-
-  let nowMs = performance.now();
-  using _clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs);
-  bucket.isPartial = true;
-  bucket.onPage = () => void (nowMs += 1_000);
-  await expect(backUp("2.backup.gz", [bucket])).rejects.toThrow("have no quorum");
-});
 
 describe("a full backup with incremental backups", () => {
   test("restores the final state of each key exactly once, despite writes during the backups", async () => {

@@ -24,8 +24,6 @@ export class FakeBucket {
   lastListR: ListOptions["r"];
   /** From this position in the change feed, the next page fails with cursor-too-old. */
   cursorExpiresAt = Infinity;
-  /** The change feed lacks some partitions. */
-  isPartial = false;
   readonly #log: string[] = [];
   /** Distinguishes this bucket's cursors from those of a recreated bucket with the same name. */
   readonly #id = crypto.randomUUID();
@@ -84,14 +82,9 @@ export class FakeBucket {
     const changedKeys = this.#log.slice(from, from + PAGE);
     const changes = [...new Set(changedKeys)].map((key) => this.#read(key) as ChangedValue);
     const end = from + changedKeys.length;
-    const isCurrent = end === this.#log.length && !this.isPartial;
+    const isCurrent = end === this.#log.length;
     if (!isCurrent) this.onPage();
-    return {
-      changes,
-      cursor: `${this.#id} ${end}`,
-      isCurrent,
-      isPartial: this.isPartial || undefined,
-    };
+    return { changes, cursor: `${this.#id} ${end}`, isCurrent };
   }
 
   #read(key: string): object {

@@ -33,6 +33,8 @@ describe("kv watch without KEY", () => {
     expect(stderr).toMatch(/base64url.*: 2\n.*: 1\nkv: to resume from here, add --since c1\n/);
     expect(exitCode).toBe(7);
     const [first] = node.requests;
+    // Otherwise it could not resume while some partitions have no quorum.
+    expect(first?.headers["prefer"]).toBe("partial");
     expect([first?.path, first?.query.get("prefix"), first?.query.get("since")]).toEqual([
       "/v1/changes/news",
       "x/",

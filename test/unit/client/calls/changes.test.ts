@@ -45,6 +45,8 @@ test("changesPage returns the changed keys, the next cursor and whether the feed
     isCurrent: false,
   });
   expect(node.requests[0]?.path).toBe("/v1/changes/b.1");
+  // A backup relies on an error while the feed is partial.
+  expect(node.requests[0]?.headers["prefer"]).toBeUndefined();
   expect(node.requests[0]?.search).toMatch(/^\?prefix=a%ff&since=c0&limit=3&timeout=\d+$/);
 });
 
@@ -214,7 +216,9 @@ test("changes() reports each change of its state, and sends long polls only when
     "a behind current read-unavailable partial read-unavailable b current",
   );
   const waits = node.requests.map(({ query }) => Number(query.has("wait")));
-  expect(waits).toEqual([0, 0, 1, 0, 0, 1, 1, 1]);
+  expect(waits).toEqual([0, 0, 1, 0, 0, 1, 0, 1]);
+  // Without it, a request that does not wait would fail while the feed is partial.
+  expect(node.requests.every(({ headers }) => headers["prefer"] === "partial")).toBe(true);
 });
 
 test("watch() reports that it is retrying, and at once that it is current again", async () => {

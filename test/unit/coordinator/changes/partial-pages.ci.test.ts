@@ -65,9 +65,10 @@ test.each(["dead", "silent"])(
     expect(cluster.time.now() - startedAt).toBeLessThan(100);
     await put(served.slice(0, 1), "2");
     expect(await poll({}, cluster.node(2))).toEqual(["partial", served[0]]);
-    // Neither a loop that reads until it is current, nor a backup's paused read gets an empty page.
-    for (const acceptsPartial of [true, false])
-      expect((await cluster.errorOf(request({ acceptsPartial }))).code).toBe("read-unavailable");
+    // A subscriber that restarts does not wait, and a backup accepts no partial page.
+    expect(await poll()).toEqual(["partial"]);
+    const error = await cluster.errorOf(request({ acceptsPartial: false }));
+    expect(error.code).toBe("read-unavailable");
 
     if (fault === "dead") await start(cluster, 4, 5);
     else cluster.unsilence(down);
@@ -88,6 +89,23 @@ test("a long poll returns when the feed becomes partial or complete, and waits i
   expect(await timed(() => kill(cluster, 4, 5))).toEqual([["partial"], 1]);
   expect(await timed(() => {})).toEqual([["partial"], 4]);
   expect(await timed(() => cluster.node(4).start())).toEqual([["current"], 1]);
+});
+
+test("long polls that alternate between nodes that disagree on the quorum do not spin", async () => {
+  const { cluster, poll, put, served } = await open();
+  kill(cluster, 5);
+  cluster.cut([cluster.node(1)], [cluster.node(4)]);
+  await cluster.time.advance(3_000);
+  const timed = async (number: number): Promise<[string[], number]> => {
+    const startedAt = cluster.time.now();
+    const page = await poll({ waitMs: 20_000 }, cluster.node(number));
+    return [page, Math.round((cluster.time.now() - startedAt) / 500)];
+  };
+  expect(await timed(1)).toEqual([["partial"], 1]);
+  expect(await timed(2)).toEqual([["current"], 1]);
+  // A change is not held back.
+  await put(served.slice(0, 1), "v");
+  expect(await timed(1)).toEqual([["partial", served[0]], 0]);
 });
 
 test("a skipped change arrives when its own replicas are back, while other partitions have no quorum", async () => {

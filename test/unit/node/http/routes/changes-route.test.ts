@@ -31,7 +31,7 @@ describe("GET /v1/changes/{bucket}", () => {
   afterEach(() => api?.drain());
 
   const requests: ChangesRequest[] = [];
-  async function sendRequest(query: string, page = PAGE): Promise<Response> {
+  async function sendRequest(query: string, page = PAGE, headers = {}): Promise<Response> {
     requests.length = 0;
     await api?.drain();
     api = await startApi({
@@ -42,7 +42,7 @@ describe("GET /v1/changes/{bucket}", () => {
         },
       },
     });
-    return fetchFrom(api, `/v1/changes/b${query}`);
+    return fetchFrom(api, `/v1/changes/b${query}`, { headers });
   }
 
   test("accepts a prefix and a cursor of maximum length, and returns startCursor", async () => {
@@ -81,7 +81,7 @@ describe("GET /v1/changes/{bucket}", () => {
   });
 
   test("marks a partial page", async () => {
-    const response = await sendRequest("", {
+    const response = await sendRequest("?wait", {
       ...PAGE,
       isCurrent: false,
       partial: { isAtEnd: true },
@@ -89,6 +89,19 @@ describe("GET /v1/changes/{bucket}", () => {
     expect(await response.json()).toMatchObject({ current: false, partial: true });
     expect(requests).toMatchObject([{ acceptsPartial: true }]);
   });
+
+  test.each([
+    [{}, false],
+    [{ prefer: "return=partial" }, false],
+    [{ prefer: "partial" }, true],
+    [{ prefer: "respond-async, Partial" }, true],
+  ])(
+    "without wait, a request with %j accepts partial pages: %s",
+    async (headers, acceptsPartial) => {
+      await sendRequest("?since=c0", PAGE, headers);
+      expect(requests).toMatchObject([{ acceptsPartial, waitMs: 0 }]);
+    },
+  );
 
   test("?values returns values in the same format as a batch", async () => {
     const changes = [

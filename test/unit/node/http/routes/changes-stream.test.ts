@@ -86,6 +86,23 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
     expect(requests.slice(1).every(({ waitMs }) => waitMs > 0)).toBe(true);
   });
 
+  test("resumes while the feed is partial, and ends once that has lasted 15 s without a break", async () => {
+    vi.useFakeTimers({ toFake: ["performance"] });
+    onTestFinished(() => void vi.useRealTimers());
+    const partial = { ...page("c1"), isCurrent: false, partial: { isAtEnd: true } };
+    const feed = stubFeed(partial, partial, page("c2"), partial, partial, partial);
+    const changes = (requested: ChangesRequest): Promise<ChangesResult> => {
+      vi.advanceTimersByTime(10_000);
+      return feed.operations.changes(requested);
+    };
+    api = await startApi({ operations: { changes } });
+    const subscriber = await subscribe("/v1/changes/b?since=c0");
+    await subscriber.ended;
+    expect(subscriber.text()).toMatch(/event: problem\ndata: {.*"read-unavailable".*}\n\n$/);
+    expect(feed.requests[0]?.acceptsPartial).toBe(true);
+    expect(feed.requests.map(({ waitMs }) => waitMs / 1_000)).toEqual([0, 15, 5, 15, 15, 5]);
+  });
+
   test("sends one event per change, with the page's cursor as the id of its last event", async () => {
     const { requests, operations } = stubFeed(
       { ...page("c1", change("a"), change("b")), isCurrent: false },
