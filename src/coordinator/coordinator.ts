@@ -43,6 +43,7 @@ import {
   writeWithinBudgets,
   type KeyRequestModules,
 } from "./key-requests.ts";
+import { Histories } from "./key-history/histories.ts";
 import { listValues } from "./listing/list-values.ts";
 import { Listings } from "./listing/listings.ts";
 import { RecordFeed, type RecordFeedModules } from "./mirror/record-feed.ts";
@@ -76,6 +77,7 @@ export interface CoordinatorModules
  * listings, batches, transactions, change feeds and watches each have a folder. All of them pass `admission`.
  */
 export class Coordinator implements Operations {
+  readonly history: Histories;
   readonly waitingWrites: WaitingWrites;
   readonly #modules: CoordinatorModules & KeyRequestModules;
   readonly #admission: Admission;
@@ -102,6 +104,7 @@ export class Coordinator implements Operations {
     this.#admission = admission;
     this.#leadingSlashes = new LeadingSlashLog(modules);
     this.#listings = new Listings(shared);
+    this.history = new Histories({ ...shared, read });
     const batches = new Batches(options, {
       ...shared,
       operations: { read, write: (request) => writeWithinBudgets(request, shared) },

@@ -12,6 +12,7 @@ import type { WriteModules } from "./quorum/assign-timestamp.ts";
 import type { ReadModules } from "./quorum/quorum-read.ts";
 import type { WriteBackPlan } from "./quorum/read-repair.ts";
 import type { StepModules } from "./intents/steps.ts";
+import { authorIn } from "../core/key-history/origin.ts";
 
 /**
  * The replication protocol of a bucket mode: `lww`, `siblings` or `strong`, each in the folder of that name. The
@@ -72,6 +73,7 @@ export function writeOf(
     // A request that does not say when it was sent is being sent right now.
     sentAfter: request.sentAfter ?? modules.clock.now(),
     isRetry: request.attempt > 1,
+    author: authorIn(target.properties, request.user),
   });
 }
 

@@ -1,5 +1,5 @@
 import { withoutExtra } from "../core/buckets/quorum-sizes.ts";
-import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../core/record-key.ts";
+import { bucketOfRecordKey, isHistoryKey, partitionOfRecordKey, type RecordKey } from "../core/record-key.ts";
 import type { KvRecord } from "../core/version/record.ts";
 import type { Instant } from "../ports/clock.ts";
 import type { Admission, AdmissionModules } from "./admission/admission.ts";
@@ -33,7 +33,7 @@ export async function repairKey(
 ): Promise<KvRecord | undefined> {
   const { admission, clock, clusterConfig, running } = modules;
   const bucket = propertiesOf(clusterConfig(), bucketOfRecordKey(key));
-  const { mode } = bucket;
+  const mode = isHistoryKey(key) ? "lww" : bucket.mode;
   const set = clusterConfig().layout.replicaSet(partitionOfRecordKey(key), bucket);
   const { extra, list: preferenceList, w } = set;
   // N may have been lowered since the caller counted.

@@ -36,10 +36,11 @@ export interface KeptRecords {
    * - `age`: they are younger than the tombstone grace period, `forgetAfterMs`.
    * - `watermark`: they are old enough, but the GC watermark has not passed them.
    * - `changes`: the bucket's change feed keeps them.
+   * - `history`: the bucket's history keeps them. They include its replaced versions.
    * - `mirror`: the other cluster of the bucket's mirror may still need them.
    */
-  readonly cause: "age" | "watermark" | "changes" | "mirror";
-  /** Set for `changes` and `mirror`. */
+  readonly cause: "age" | "watermark" | "changes" | "history" | "mirror";
+  /** Set for `changes`, `history` and `mirror`. */
   readonly bucket: string | null;
   readonly records: number;
   readonly bytes: number;

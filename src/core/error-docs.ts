@@ -195,6 +195,14 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
     title: "The change feed cannot resume from this cursor",
     doc: "Discard your copy of the bucket and subscribe without a cursor. A cursor expires after slightly less than `deletesKeptSeconds` (seven days by default), when the feed is turned off or that property is raised, and after a rebuild of the cluster or a forced failover.",
   },
+  "history-off": {
+    title: "The bucket keeps no history",
+    doc: "A history keeps deleted values, so it is off by default. Turn it on with `kv bucket set NAME --history 7d`. It covers the moments from then on.",
+  },
+  "history-not-covered": {
+    title: "The history does not cover this moment",
+    doc: "Use the moment in `earliest` or a later one, or restore from a backup. The history begins when it was turned on, reaches back `historySeconds`, and ends at a purge. A full disk or the loss of several disks can also leave a gap in that of one key.",
+  },
   "session-invalid": {
     title: "The session does not belong to this cluster",
     doc: "`KV-Session` must be `new`, or copied unchanged from the session's last response. Start a new session. Other causes: another cluster with the same name issued it (for example before a rebuild from a backup), or the cluster secret was replaced.",

@@ -66,6 +66,8 @@ export const ERRORS = {
   "cursor-invalid": { status: 400, outcome: "not-applied", retry: "no" },
   "changes-off": { status: 409, outcome: "not-applied", retry: "no" },
   "cursor-too-old": { status: 410, outcome: "not-applied", retry: "no" },
+  "history-off": { status: 409, outcome: "not-applied", retry: "no" },
+  "history-not-covered": { status: 410, outcome: "not-applied", retry: "no" },
   "session-invalid": { status: 400, outcome: "not-applied", retry: "no" },
   "context-required": { status: 428, outcome: "not-applied", retry: "no" },
   "context-too-large": { status: 409, outcome: "not-applied", retry: "no" },
@@ -170,6 +172,8 @@ export interface ErrorData {
   readonly expiresAt?: number;
   /** The causal context that covers what the error says about the key. */
   readonly context?: string;
+  /** With `history-not-covered`: the earliest moment that is covered, in ISO 8601. */
+  readonly earliest?: string;
   /** The session's new token; the session continues after the error. */
   readonly session?: string;
 }

@@ -1,5 +1,5 @@
 import { assert } from "./assert.ts";
-import { PARTITION_SEGMENTS_MAX, segmentsEnd } from "./partition-key.ts";
+import { segmentsEnd } from "./partition-key.ts";
 import { allocateBytes, EMPTY_BYTES, latin1Text } from "./encoding/bytes.ts";
 import { hash32 } from "./encoding/hash.ts";
 import {
@@ -17,15 +17,19 @@ import { partitionOf } from "./partition.ts";
  *     'r' | partition, 2 bytes big-endian | bucket | partitionSegments, or 0x00 | key
  *
  * Each partition is therefore one contiguous range, each bucket is one within it, and listing is in key order.
- * The byte after the bucket is at most `PARTITION_SEGMENTS_MAX` (8), and no name contains such a low byte. So it ends
+ * The byte after the bucket is at most 9, and no name contains such a low byte. So it ends
  * the name, and no address is a prefix of another bucket's. It also says how the key was placed (see {@link
  * PlacedBucket}), so the partition can be verified without the cluster configuration.
+ *
+ * The records of the bucket's history follow its keys, with the byte {@link HISTORY_SEGMENTS}.
  */
 export type RecordKey = Uint8Array & { readonly __brand: "RecordKey" };
 
 const KIND_RECORD = 0x72;
 const PARTITION_OFFSET = 1;
 const BUCKET_OFFSET = 3;
+/** In place of `partitionSegments`: the "key" is a name in the bucket's history, whose first byte is its partition. */
+export const HISTORY_SEGMENTS = 9;
 // Lookup tables, indexed by byte: may it be the first character of a bucket name, and may it be a later one?
 const BEGINS_NAME = mayFollow("");
 const CONTINUES_NAME = mayFollow("a");
@@ -88,6 +92,7 @@ function setPartition(bytes: Uint8Array, partition: number): Uint8Array {
 /** Hashes the address from its bucket to the end of its partition key, or to its own end if it has none. */
 function hashedPartition(bytes: Uint8Array, nameEnd: number): number {
   const partitionSegments = bytes[nameEnd] ?? 0;
+  if (partitionSegments === HISTORY_SEGMENTS) return bytes[nameEnd + 1] ?? 0;
   // undefined if the bucket has no partition keys, or the key has too few segments. `hash32` then reads to the end.
   const end = segmentsEnd(bytes, nameEnd + 1, partitionSegments);
   return partitionOf(hash32(bytes, 0, BUCKET_OFFSET, end));
@@ -100,7 +105,7 @@ export function bucketNameEnd(bytes: Uint8Array): number {
 }
 
 function endsName(byte: number | undefined): boolean {
-  return byte !== undefined && byte <= PARTITION_SEGMENTS_MAX;
+  return byte !== undefined && byte <= HISTORY_SEGMENTS;
 }
 
 /** The exclusive bounds of a bucket's addresses within a partition, however they were placed. No key is empty. */
@@ -110,7 +115,7 @@ export function recordKeysOf(
 ): { readonly after: Uint8Array; readonly before: Uint8Array } {
   const after = recordKeyIn(partition, { bucket }, EMPTY_BYTES);
   const before = Uint8Array.from(after);
-  before[before.length - 1] = PARTITION_SEGMENTS_MAX + 1;
+  before[before.length - 1] = HISTORY_SEGMENTS + 1;
   return { after, before };
 }
 
@@ -190,7 +195,11 @@ export function keyOfRecordKey(address: RecordKey): Key {
   return address.subarray(end + 1) as Key;
 }
 
-/** False for a record of an earlier bucket of the same name that placed its keys differently. */
+export function isHistoryKey(address: RecordKey): boolean {
+  return address[bucketNameEnd(address)] === HISTORY_SEGMENTS;
+}
+
+/** False for a record of the history, or of an earlier bucket of the same name that placed its keys differently. */
 export function isPlacedBy(
   address: RecordKey,
   { partitionSegments = 0 }: Pick<PlacedBucket, "partitionSegments">,

@@ -53,7 +53,10 @@ export interface KeyVersion {
 }
 
 export interface VersionsResult extends HistoryPage {
-  /** In ascending key order, and newest first within a key, whose versions may span pages. */
+  /**
+   * Newest first within a key, whose versions may span pages. The keys ascend, unless the request has `since` and its
+   * scope has more than a page of keys.
+   */
   readonly versions: readonly KeyVersion[];
 }
 
@@ -74,6 +77,18 @@ export interface SnapshotResult extends HistoryPage {
   readonly keys: readonly KeySnapshot[];
 }
 
+export interface PurgeRequest extends HistoryRequest {
+  /** From the previous step of the same purge, on any node. */
+  readonly cursor: string | undefined;
+}
+
+export interface PurgeResult {
+  /** How many versions this step has erased. */
+  readonly versions: number;
+  /** undefined once the purge is complete. */
+  readonly cursor: string | undefined;
+}
+
 /**
  * Each operation throws KvError `history-off` in a bucket without a history. A read throws `history-not-covered`, with
  * `earliest` in its data, if it may lack a version that was visible at its moment. That is checked for each page, after
@@ -87,6 +102,6 @@ export interface HistoryOperations {
   versions(request: VersionsRequest): Promise<VersionsResult>;
   /** The keys as they were at a moment. */
   snapshot(request: SnapshotRequest): Promise<SnapshotResult>;
-  /** Erases all versions that have been replaced. Once it returns, no read shows them. It can be repeated. */
-  purge(request: HistoryRequest): Promise<void>;
+  /** One step of erasing all versions that have been replaced. After the last, no read shows them. It can be repeated. */
+  purge(request: PurgeRequest): Promise<PurgeResult>;
 }

@@ -477,6 +477,12 @@ export const METRICS = {
     help: "Estimated fraction of its quota that a bucket uses, for the 100 fullest buckets; average across members",
     labels: ["bucket"],
   },
+  bucketHistoryBytes: {
+    kind: "gauge",
+    name: "kv_bucket_history_bytes",
+    help: "Estimated size of the replaced versions in the whole bucket's history, without replicas; average across members",
+    labels: ["bucket"],
+  },
   bucketTombstones: {
     kind: "gauge",
     name: "kv_bucket_tombstones",

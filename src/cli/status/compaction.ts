@@ -104,6 +104,7 @@ function keptText(parts: readonly KeptRecords[]): string {
     age: `they are younger than --forget-after-ms; ${when}`,
     watermark: "the GC watermark has not passed them yet",
     changes: `the change feed of bucket '${bucket}' keeps them for deletesKeptSeconds; ${when}`,
+    history: `the history of bucket '${bucket}' keeps them and its replaced versions for historySeconds; ${when}`,
     mirror: `the other site of mirror '${bucket}' has not caught up with them; see \`kv mirror status ${bucket}\``,
   }[cause];
   const records = sum(parts, "records").toLocaleString("en");

@@ -5,7 +5,7 @@ import { mergePages } from "../../core/listing/merge-pages.ts";
 import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
 import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
-import { isPlacedBy, keyOfRecordKey, recordKeyIn, type RecordKey } from "../../core/record-key.ts";
+import { isHistoryKey, isPlacedBy, keyOfRecordKey, recordKeyIn, type RecordKey } from "../../core/record-key.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "../changes/plan.ts";
@@ -67,10 +67,14 @@ export async function partitionSnapshotPage(
   // would then have to restart, so it is cheaper to fail this page and wait for the member.
   if (unresponsive.length > 0 && !canContinueSnapshot({ ...cursor, members }, plan)) return noPage;
   const { entries, through } = mergePages(
-    [...responses.values()].map((page) => ({
-      ended: page.ended,
-      entries: page.entries.map((value) => ({ key: keyOfRecordKey(value.key), value })),
-    })),
+    [...responses.values()].map((page) => {
+      // The bucket's history follows its last key, and is not mirrored.
+      const ofKeys = page.entries.filter(({ key }) => !isHistoryKey(key));
+      return {
+        ended: page.ended || ofKeys.length < page.entries.length,
+        entries: ofKeys.map((value) => ({ key: keyOfRecordKey(value.key), value })),
+      };
+    }),
   );
   const versions = entries.flatMap(({ values }) => {
     const key = values[0]?.key;

@@ -13,6 +13,7 @@ import { StorageError } from "../../ports/storage.ts";
 import { writeFailure } from "./replicate.ts";
 import type { WritePlan } from "./write-plan.ts";
 import type { RoundModules } from "../engine/engine.ts";
+import { originOf } from "../../core/key-history/origin.ts";
 
 // Gives a write its HLC timestamp, and builds the version that carries it. A node's own timestamps stay below a limit
 // that it has stored on disk (its timestamp ceiling), so assigning one occasionally has to wait for the disk.
@@ -171,7 +172,8 @@ export function versionOf(
   const { content, identity, expiresBy } = plan.write;
   const { timestamp, actor } = assigned;
   const expiresAt = expiryOf(plan, assigned);
-  const version = { timestamp, actor, writeId: identity.writeId, content, expiresAt };
+  const origin = originOf(plan.write);
+  const version = { timestamp, actor, writeId: identity.writeId, content, expiresAt, origin };
   if (expiresAt === undefined || leasing === undefined) return version;
   // An inferred lease ends by its own timer alone, so keys with one expiry would not end together.
   const kind = leasing === "inferred" && expiresBy !== undefined ? "plain" : leasing;

@@ -30,12 +30,13 @@ import type { Admitted, Operation, Route, RoutedKey } from "../admission/operati
 import type { Batches } from "../batching/batches.ts";
 import type { ProtocolModules } from "../protocol.ts";
 import type { OperationContext } from "../engine/operation-context.ts";
-import { targetOf } from "../target.ts";
+import { targetOf, type Target } from "../target.ts";
 import type { Participant, TransactionPlan } from "./plan.ts";
 import { runTransaction, type RunModules } from "./run-transaction.ts";
 import { Strategies } from "./strategy.ts";
 import { RESPONSE_BYTES_MAX } from "../admission/response-budget.ts";
 import { sizeOf } from "../batching/batch.ts";
+import { authorIn } from "../../core/key-history/origin.ts";
 
 /**
  * The share of `operationsMax`, the node's limit on concurrent operations, that the keys of running transactions may
@@ -105,7 +106,9 @@ export class Transactions {
       const { timestamp, isRepeated } = await budgets.run(demand, (admitted) =>
         admission.run(operationNow(), ({ keys }, opContext) => {
           const remaining = admitted.values();
-          const writes = requested.map((it) => it && stepWriteOf(remaining.next().value, sent));
+          const writes = keys.map(
+            ({ target }, at) => requested[at] && stepWriteOf(remaining.next().value, target, sent),
+          );
           return runTransaction(this.#planOf(keys, writes, opContext), this.#modules);
         }),
       );
@@ -325,10 +328,12 @@ function writeRequestOf(
 /** @param write as admitted: the quota check has set `mustNotGrow` if its bucket is full */
 function stepWriteOf(
   write: WriteRequest | undefined,
+  { properties }: Target,
   { writeId, sentAfter, isRetry }: { writeId: WriteId; sentAfter: Instant; isRetry: boolean },
 ): ClientWrite {
   assert(write !== undefined, "each write has been admitted");
-  return clientWriteOf(writeId, write, { ...PLAIN_ATTEMPT, sentAfter, isRetry });
+  const author = authorIn(properties, write.user);
+  return clientWriteOf(writeId, write, { ...PLAIN_ATTEMPT, sentAfter, isRetry, author });
 }
 
 /** The hash distinguishes a retry from another use of its write id. */

@@ -48,6 +48,7 @@ const QUOTA_BYTES: Limits = { min: 1, max: Number.MAX_SAFE_INTEGER };
 const VALUE_BYTES: Limits = { min: 0, max: VALUE_BYTES_MAX };
 const quota = integer(QUOTA_BYTES);
 const seconds = integer({ min: 1, max: TTL_SECONDS_MAX });
+const historySeconds = integer({ min: 60, max: TTL_SECONDS_MAX });
 
 /** The bucket properties. Parsing, validation and documentation all derive from this table. */
 export const PROPERTIES: {
@@ -139,6 +140,13 @@ export const PROPERTIES: {
     default: () => DELETES_KEPT_SECONDS,
     isOmittedByDefault: true,
     doc: "with changes on: minimum time that tombstones are kept; a subscriber disconnected for longer may have to restart from a snapshot, and raising it restarts all subscribers",
+  },
+  historySeconds: {
+    json: "number",
+    parse: (text) => (text === "none" ? undefined : historySeconds(text)),
+    default: () => undefined,
+    isOmittedByDefault: true,
+    doc: "how long each version and delete stays readable after it was replaced; none: the bucket keeps no history",
   },
   partitionSegments: {
     json: "number",

@@ -40,6 +40,8 @@ export interface BucketProperties {
   readonly changes: "off" | "on";
   /** How long tombstones are kept, and so how long a subscriber can be disconnected without needing a new snapshot. */
   readonly deletesKeptSeconds: number;
+  /** How long a version is kept after it was replaced; undefined: the bucket has no history. */
+  readonly historySeconds?: number | undefined;
   /** How many leading segments of a key are its partition key; undefined: the entire key places it. */
   readonly partitionSegments?: number | undefined;
 }

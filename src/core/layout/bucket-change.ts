@@ -12,6 +12,7 @@ import { mirrorOf, type Mirror } from "../mirror/mirror.ts";
 import { copiedProperties, type CopiedProperties } from "../mirror/properties.ts";
 import { quorumsInUse, transitionTo, unrecordedQuorums } from "../buckets/quorum-transition.ts";
 import { checkSiblingsReplicas } from "./quorum-resize.ts";
+import { withHistory, withoutEarlierHistory } from "../key-history/coverage.ts";
 
 // How the creation, modification and removal of buckets and their mirrors change the cluster configuration. All
 // functions are pure, and return the same object if a change has no effect, so that a retry is harmless.
@@ -144,7 +145,7 @@ export function changedBuckets(config: ClusterConfig, change: BucketChange): Clu
 
 function withBucket(
   config: ClusterConfig,
-  { name, properties: wanted, expect }: Extract<BucketChange, { kind: "put" }>,
+  { name, properties: wanted, expect, stamp }: Extract<BucketChange, { kind: "put" }>,
 ): ClusterConfig {
   // The highest N that the members can provide, both now and after the current rebalance.
   const { replicasMax } = config.layout;
@@ -163,7 +164,8 @@ function withBucket(
   if (!isNew) checkQuorumsKept(name, before, properties);
   if (before === undefined) checkSiblingsReplicas(properties);
   if (mirrorOf(config, name) !== undefined) checkMirrorable(name, properties);
-  const after = withChangeFeed(config, before, properties);
+  const withFeed = withChangeFeed(config, before, properties);
+  const after = withHistory(config, { before, after: withFeed }, stamp?.wallMs);
   const { isNDefault, transition } = before ?? {};
   if (before && sameProperties(before, { ...after, isNDefault, transition })) return config;
   if (before !== undefined && expect === "absent") {
@@ -316,7 +318,10 @@ export function changedMirror(config: ClusterConfig, change: MirrorChange): Clus
   // Before a new copy of the other cluster's bucket (`copying`), the members delete the old one (`clearing`). That
   // leaves no tombstones, so the subscribers of the change feed must start again.
   if (bucket !== undefined && current?.phase === "clearing" && next.phase === "copying")
-    buckets.set(name, { ...bucket, changesSince: version });
+    buckets.set(name, {
+      ...withoutEarlierHistory(bucket, change.stamp?.wallMs),
+      changesSince: version,
+    });
   return { ...changed, buckets, version };
 }
 
@@ -341,11 +346,11 @@ function checkMirrorCount({ mirrors }: ClusterConfig): void {
 /** Creates or modifies the mirror's bucket, with its change feed enabled. */
 function withMirroredBucket(
   config: ClusterConfig,
-  { name, create, adopt }: MirrorChange,
+  { name, create, adopt, stamp }: MirrorChange,
 ): ClusterConfig {
   const properties = { ...create, ...(adopt && copiedProperties(adopt)), changes: "on" } as const;
   const expect = create === undefined ? "present" : "absent";
-  return withBucket(config, { kind: "put", name, properties, expect });
+  return withBucket(config, { kind: "put", name, properties, expect, stamp });
 }
 
 /**

@@ -201,7 +201,10 @@ function putBucket(
 export function changeJson(change: ConfigChange): unknown {
   if (change.kind === "put") {
     const { kind, name, properties, expect, stamp } = change;
-    return { kind, name, given: propertiesJson(properties), expect, ...(stamp && { stamp }) };
+    // `propertiesJson` omits it if it is unset, but here that turns the history off.
+    const history = "historySeconds" in properties && { historySeconds: null };
+    const given = { ...history, ...propertiesJson(properties) };
+    return { kind, name, given, expect, ...(stamp && { stamp }) };
   }
   if (change.kind === "add-member") return { ...change, member: memberJson(change.member) };
   if (change.kind === "users") return { kind: change.kind, ...storedUsersJson(change) };

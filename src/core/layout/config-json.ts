@@ -106,11 +106,13 @@ export function clusterConfigText(config: ClusterConfig): string {
  * change feed. A property that earlier releases do not know is omitted while it has its default
  * (`isOmittedFromConfig`).
  */
-function bucketJson({ changesSince, isNDefault, transition, ...bucket }: Bucket): unknown {
+function bucketJson(bucket: Bucket): unknown {
+  const { changesSince, historySinceMs, isNDefault, transition } = bucket;
   const entries = Object.entries(propertiesJson(bucket));
   return {
     ...Object.fromEntries(entries.filter(([name, value]) => !isOmittedFromConfig(name, value))),
     ...(changesSince !== undefined && { changesSince }),
+    ...(historySinceMs !== undefined && { historySinceMs }),
     ...(isNDefault !== undefined && { isNDefault }),
     ...(transition && { transition }),
   };
@@ -119,9 +121,12 @@ function bucketJson({ changesSince, isNDefault, transition, ...bucket }: Bucket)
 const STATE_FIELDS: ReadonlySet<string> = new Set([
   "next",
   "changesSince",
+  "historySinceMs",
   "isNDefault",
   "transition",
 ]);
+
+const OMITTED_IF_UNSET: ReadonlySet<string> = new Set(["partitionSegments", "historySeconds"]);
 
 /** In the form that `parseProperties` reads: `null` is a property that is not set. */
 export function propertiesJson(
@@ -131,7 +136,7 @@ export function propertiesJson(
     // The argument may be a whole `Bucket`, whose state is not among the properties that an operator sets.
     .filter(([name]) => !STATE_FIELDS.has(name))
     // Backups store this JSON, and the previous release must be able to create an ordinary bucket from it.
-    .filter(([name, value]) => name !== "partitionSegments" || value !== undefined);
+    .filter(([name, value]) => !OMITTED_IF_UNSET.has(name) || value !== undefined);
   return Object.fromEntries(
     entries.map(([name, value]: [string, unknown]) => [name, value ?? null]),
   );
@@ -241,12 +246,12 @@ function parseBuckets(
   const members = fullMembers.length;
   const bucketOf = memoised(
     ([raw, next]: readonly [unknown, ReplicaSizes | undefined]): Bucket => {
-      const { changesSince, isNDefault, transition, ...properties } = Object.fromEntries(
-        fieldsOf(raw) ?? [],
-      );
+      const { changesSince, historySinceMs, isNDefault, transition, ...properties } =
+        Object.fromEntries(fieldsOf(raw) ?? []);
       return {
         ...newBucket(parseProperties(properties), members),
         ...(typeof changesSince === "number" && { changesSince }),
+        ...(typeof historySinceMs === "number" && { historySinceMs }),
         ...(typeof isNDefault === "boolean" && { isNDefault }),
         ...(transition !== undefined && { transition: transition as QuorumTransition }),
         ...(next && { next: { ...next } }),

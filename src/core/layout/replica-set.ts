@@ -2,6 +2,7 @@ import type { BucketProperties } from "../buckets/bucket.ts";
 import { queryQuorumMin } from "../buckets/quorum-sizes.ts";
 import type { NodeId } from "../ids.ts";
 import type { QuorumTransition } from "../buckets/quorum-transition.ts";
+import { HISTORY_SEGMENTS } from "../record-key.ts";
 
 export type ReplicaSizes = Pick<BucketProperties, "n" | "r" | "w">;
 
@@ -14,6 +15,8 @@ export interface Bucket extends BucketProperties {
   readonly transition?: QuorumTransition | undefined;
   /** The configuration version that enabled its change feed; undefined if the feed is disabled. */
   readonly changesSince?: number | undefined;
+  /** With `historySeconds`: the history covers no moment before this, in Unix milliseconds. */
+  readonly historySinceMs?: number | undefined;
 }
 
 /**
@@ -26,6 +29,12 @@ export interface ReplicaSet extends ReplicaSizes {
   readonly extra: number;
   /** Set while earlier writes may be on only this many replicas, which is fewer than `w`. */
   readonly storedW?: number;
+}
+
+/** The `partitionSegments` of each range of records that the bucket has: its keys, and then any history. */
+export function rangesOf(bucket: BucketProperties): readonly (number | undefined)[] {
+  const { historySeconds, partitionSegments } = bucket;
+  return historySeconds === undefined ? [partitionSegments] : [partitionSegments, HISTORY_SEGMENTS];
 }
 
 /** One of the two sets of replicas that a moving partition has. */

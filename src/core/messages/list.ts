@@ -8,7 +8,7 @@ import { isWithin, orderOf, type KeyRange } from "../listing/key-range.ts";
 import { LIVE_MARKER } from "../listing/live-marker.ts";
 import { LIST_ENTRIES_MAX, type OrderedPage, type PageEntry } from "../listing/merge-pages.ts";
 import { PARTITION_COUNT } from "../partition.ts";
-import { partitionOfRecordKey, recordKey, type RecordKey } from "../record-key.ts";
+import { HISTORY_SEGMENTS, partitionOfRecordKey, recordKey, type RecordKey } from "../record-key.ts";
 import { recordOf, type KvRecord } from "../version/record.ts";
 import {
   BITMAP_BYTES,
@@ -207,6 +207,7 @@ function decodeRangeExtensions(
 export function readPartitionSegments(reader: ByteReader): number {
   const segments = reader.u8();
   if (segments >= 1 && segments <= PARTITION_SEGMENTS_MAX) return segments;
+  if (segments === HISTORY_SEGMENTS) return segments;
   throw new DecodeError("invalid number of partition segments");
 }
 

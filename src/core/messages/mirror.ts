@@ -15,6 +15,7 @@ import type {
 } from "../mirror/site-messages.ts";
 import type { RecordKey } from "../record-key.ts";
 import { encodeSiblings } from "../version/siblings/siblings-record.ts";
+import { withoutOrigins } from "../key-history/replacement.ts";
 
 // The messages with which one site pulls a mirrored bucket from another, over HTTP. See docs/design/015-mirrors.md. A
 // request is JSON, and so is a list of buckets. Any other response is:
@@ -74,7 +75,7 @@ export function encodeSiteResponse({ records, ...rest }: SiteResponse): Uint8Arr
   writer.u32(records.length);
   for (const { key, record } of records) {
     encodeKey(writer, key);
-    const bytes = portableBytes({ key, record });
+    const bytes = portableBytes({ key, record: withoutOrigins(key, record) });
     writer.u32(bytes.length);
     writer.bytes(bytes);
   }

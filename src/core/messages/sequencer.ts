@@ -86,6 +86,7 @@ const SECOND_FLAG_RETRY = 2;
 const SECOND_FLAG_MUST_NOT_GROW = 4;
 const SECOND_FLAG_KEEP_TTL = 8;
 const SECOND_FLAG_PERMANENT = 16;
+const SECOND_FLAG_AUTHOR = 32;
 const SECOND_FLAG_EXPIRES_BY = 64;
 /** Keeps `sentAfter` positive: a client may have sent its request before the sequencer started. */
 const SENT_AFTER_BIAS_MS = 2 ** 48;
@@ -114,7 +115,7 @@ const STEP_MARK = 0xfffe;
  * Appends what follows the key. Sizes are in bytes:
  *
  *     flags, 1 | [second flags, 1] | W, 1 | [sentAfter, 8] | write id | [content type] | [content encoding] |
- *     [TTL, 8] | [expiresBy, 8] | [context] | [condition] | [step] | update | [value] |
+ *     [author] | [TTL, 8] | [expiresBy, 8] | [context] | [condition] | [step] | update | [value] |
  *     CRC-32 of the key and all of these
  *
  * Flags say which optional fields are present. `STEP_MARK` announces the step. The update may be empty, and a write
@@ -136,6 +137,7 @@ export function encodeSequencerRequest(writer: ByteWriter, request: SequencerReq
   writer.shortText(write.identity.writeId);
   if (content?.contentType !== undefined) writer.shortText(content.contentType);
   if (content?.contentEncoding !== undefined) writer.shortText(content.contentEncoding);
+  if (write.author !== undefined) writer.shortText(write.author);
   if (ttlSeconds !== undefined) writer.u64(Math.ceil(ttlMsOf(ttlSeconds)));
   if (expiresBy !== undefined) writer.u64(expiresBy);
   if (context !== undefined) writeContext(writer, context);
@@ -173,6 +175,7 @@ function secondFlagsOf(write: ClientWrite): number {
     (mustNotGrow === true ? SECOND_FLAG_MUST_NOT_GROW : 0) |
     (keepTtl === true ? SECOND_FLAG_KEEP_TTL : 0) |
     (isPermanent === true ? SECOND_FLAG_PERMANENT : 0) |
+    (write.author === undefined ? 0 : SECOND_FLAG_AUTHOR) |
     (expiresBy === undefined ? 0 : SECOND_FLAG_EXPIRES_BY)
   );
 }
@@ -192,6 +195,7 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   const writeId = reader.shortText() as WriteId;
   const contentType = flags & FLAG_CONTENT_TYPE ? reader.shortText() : undefined;
   const contentEncoding = flags & FLAG_CONTENT_ENCODING ? reader.shortText() : undefined;
+  const author = secondFlags & SECOND_FLAG_AUTHOR ? reader.shortText() : undefined;
   const ttlSeconds = flags & FLAG_TTL ? reader.u64() / 1_000 : undefined;
   const expiresBy = secondFlags & SECOND_FLAG_EXPIRES_BY ? reader.u64() : undefined;
   const context = flags & FLAG_CONTEXT ? readContext(reader) : undefined;
@@ -214,7 +218,7 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   const fields = { content, update, ttlSeconds, keepTtl, isPermanent, expiresBy, mustNotGrow };
   const durability = flags & FLAG_ASYNC ? "async" : "sync";
   const isRetry = sentAfter !== undefined && (secondFlags & SECOND_FLAG_RETRY) !== 0;
-  const attempt = { durability, context, condition, sentAfter, isRetry } as const;
+  const attempt = { durability, context, condition, sentAfter, isRetry, author } as const;
   const write = clientWriteOf(writeId, fields satisfies WriteFields, attempt);
   return { action, key, write, w, step };
 }

@@ -108,7 +108,7 @@ export function reconcile(
   // The peer lacks the key. Either it has deleted the local value, or it has never received it.
   if (local?.mode !== "lww" || !wasDeleted(local.version, limits.peer)) return undefined;
   const tombstone = { timestamp: lowest as HlcTimestamp, content: undefined, expiresAt: undefined };
-  return encodeRecord(key, { ...local.version, ...tombstone }, local.recent);
+  return encodeRecord(key, { ...local.version, ...tombstone, origin: undefined }, local.recent);
 }
 
 /**

@@ -35,6 +35,7 @@ export function reserveWriteOf(request: RequestedWrite): ReserveWrite | undefine
 
 /** Classifies a record by its last write, so that replicas need no flag from the coordinator. */
 export function reserveWriteOfRecord(record: KvRecord): ReserveWrite | undefined {
+  if (record.mode === "lww" && record.isEntry) return undefined;
   // A transaction has locked the key and staged its next version, so that version is the write.
   const staged = record.mode === "strong" ? stagedIn(record.intents) : undefined;
   if (staged !== undefined) return staged.isDeleted ? "delete" : undefined;

@@ -8,6 +8,8 @@ export interface Usage {
   readonly bytes: number;
   /** Records of deleted and expired keys that have not been garbage-collected. */
   readonly tombstones: number;
+  /** The size of the replaced versions in a history, before compression and with their metadata. Absent if 0. */
+  readonly historyBytes?: number;
 }
 
 /** What one member stores of a bucket. */
@@ -42,15 +44,23 @@ export function quotaUsedBytes(replicas: readonly QuotaUsage[]): number {
 }
 
 export function totalUsage(parts: readonly Usage[]): Usage {
-  const sum = (field: keyof Usage): number => parts.reduce((all, part) => all + part[field], 0);
-  return { keys: sum("keys"), bytes: sum("bytes"), tombstones: sum("tombstones") };
+  const sum = (field: keyof Usage): number =>
+    parts.reduce((all, part) => all + (part[field] ?? 0), 0);
+  const historyBytes = sum("historyBytes");
+  return {
+    keys: sum("keys"),
+    bytes: sum("bytes"),
+    tombstones: sum("tombstones"),
+    ...(historyBytes > 0 && { historyBytes }),
+  };
 }
 
-export function scaledUsage({ keys, bytes, tombstones }: Usage, factor: number): Usage {
+export function scaledUsage({ keys, bytes, tombstones, historyBytes = 0 }: Usage, factor: number): Usage {
   return {
     keys: Math.round(keys * factor),
     bytes: Math.round(bytes * factor),
     tombstones: Math.round(tombstones * factor),
+    ...(historyBytes > 0 && { historyBytes: Math.round(historyBytes * factor) }),
   };
 }
 

@@ -41,6 +41,8 @@ interface AttemptFields {
   readonly sentAfter: number | undefined;
   /** Only with `sentAfter`: an earlier attempt may have been applied, so look for it. */
   readonly isRetry: boolean;
+  /** The user's name, or "" if there are no users. undefined unless the bucket has a history. */
+  readonly author?: string | undefined;
 }
 
 /** One attempt of a write. The coordinator builds it once, and it travels whole to the node that creates the version. */
@@ -51,7 +53,7 @@ export interface ClientWrite extends WriteFields, AttemptFields {
 export function clientWriteOf(
   writeId: WriteId,
   fields: Partial<WriteFields>,
-  { durability, context, condition, sentAfter, isRetry }: AttemptFields,
+  { durability, context, condition, sentAfter, isRetry, author }: AttemptFields,
 ): ClientWrite {
   const { content, update, ttlSeconds, keepTtl, isPermanent, expiresBy, mustNotGrow } = fields;
   return {
@@ -67,6 +69,7 @@ export function clientWriteOf(
     condition,
     sentAfter,
     isRetry,
+    author,
     identity: writeIdentity({ writeId, content, ttlSeconds, keepTtl, isPermanent, update }),
   };
 }

@@ -187,5 +187,6 @@ export function withoutValue(version: Version): Version {
 export function valueBytesOf({ hasValues, record, recordBytes }: MetadataRecord): number {
   // The stored metadata differs from the full record only in its empty values.
   if (!hasValues) return recordBytes - record.bytes.length;
+  if (record.mode === "lww") return record.valueBytes;
   return record.versions.reduce((sum, { content }) => sum + (content?.value.length ?? 0), 0);
 }

@@ -38,6 +38,28 @@ export interface Version extends VersionIdentity {
   readonly expiresAt: number | undefined;
   /** Only in `strong` buckets, and only with `expiresAt`. */
   readonly lease?: Lease | undefined;
+  /** Only in a bucket with a history. */
+  readonly origin?: Origin | undefined;
+  /** Only in the record of a history entry (`key-history/entry.ts`). */
+  readonly isReplaced?: boolean | undefined;
+}
+
+/** Where a version comes from (docs/design/024-key-history.md). */
+export interface Origin {
+  /** undefined if the cluster has no users. */
+  readonly user: string | undefined;
+  /** The versions that it replaced. `lww` versions name none, because their timestamps order them. */
+  readonly replaces: readonly VersionRef[];
+  /** The `strong` version that it replaced had expired, perhaps so long ago that its entry is gone. */
+  readonly followsExpiry?: boolean | undefined;
+  /** Only in an entry: the disk had no room for its value. */
+  readonly isValueDropped?: boolean | undefined;
+}
+
+/** Names a version of a known key. The tag is a hash of its actor and write id. */
+export interface VersionRef {
+  readonly timestamp: HlcTimestamp;
+  readonly tag: number;
 }
 
 /**

@@ -78,7 +78,7 @@ export function isHidden(version: Version, clock: HlcTimestamp): boolean {
 }
 
 /** Removes duplicate attempts of the same write. */
-function withoutDuplicates(newestFirst: readonly Version[]): readonly Version[] {
+export function withoutDuplicates(newestFirst: readonly Version[]): readonly Version[] {
   return newestFirst.filter(
     (version, at) => !newestFirst.slice(0, at).some((newer) => isSameWrite(newer, version)),
   );

@@ -45,6 +45,10 @@ export function showUsageMetrics(
     .map((one) => ({ labels: [one.name], value: quotaUsedBytes([one]) / one.quotaBytes }))
     .toSorted((a, b) => b.value - a.value);
   telemetry.replaceSeries("bucketQuotaUsed", fullestFirst.slice(0, BUCKETS_MAX));
+  telemetry.replaceSeries(
+    "bucketHistoryBytes",
+    shown.flatMap(([name, { historyBytes: value }]) => (value ? { labels: [name], value } : [])),
+  );
   const total = totalUsage(stored);
   for (const { field, bucket, node } of GAUGES) {
     telemetry.replaceSeries(
@@ -58,6 +62,7 @@ export function showUsageMetrics(
 const NAMES = [
   ...GAUGES.flatMap(({ bucket, node }) => [METRICS[bucket].name, METRICS[node].name]),
   METRICS.bucketQuotaUsed.name,
+  METRICS.bucketHistoryBytes.name,
   ...MIRROR_METRIC_NAMES,
 ];
 /** One line of these metrics. The node's totals match too, without a bucket, so they are hidden as well. */

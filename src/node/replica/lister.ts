@@ -5,6 +5,7 @@ import type { PageEntry } from "../../core/listing/merge-pages.ts";
 import { listEntryBytes, type ListPage, type ListRequest } from "../../core/messages/list.ts";
 import {
   bucketOfRecordKey,
+  isPlacedBy,
   keyOfRecordKey,
   partitionOfRecordKey,
   recordKey,
@@ -275,7 +276,8 @@ export class Lister {
       .filter(
         (address) =>
           requested.has(partitionOfRecordKey(address)) &&
-          bucketOfRecordKey(address) === range.bucket,
+          bucketOfRecordKey(address) === range.bucket &&
+          isPlacedBy(address, range),
       )
       .map(keyOfRecordKey)
       .filter((key) => isWithin(range, key));

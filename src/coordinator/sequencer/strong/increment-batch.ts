@@ -34,6 +34,7 @@ import {
 import { withContent } from "./next-version.ts";
 import { lockedOutcome, type Prepared } from "./prepared.ts";
 import { expiryLeftBy } from "./replay.ts";
+import { originOf } from "../../../core/key-history/origin.ts";
 
 export interface IncrementPlan extends SequencerPlan {
   readonly write: SequencerPlan["write"] & { readonly update: Increment };
@@ -150,11 +151,12 @@ export class IncrementBatch implements OperationBatch {
       const { plan, identity } = member;
       const { value } = outcome;
       const content = contentOfCounter(value, version?.content);
+      const origin = originOf(plan.write);
       // Only the increment that creates the counter sets its TTL, which starts no later than `latest` (clock + skew).
       version =
         version === undefined
           ? versionOf(withContent(plan, content), { timestamp, latest: assigned.latest, actor })
-          : { ...version, timestamp, actor, writeId: identity.writeId, content };
+          : { ...version, timestamp, actor, writeId: identity.writeId, content, origin };
       counter.value = value;
       counter.window.add(identity, { timestamp, value });
       setOutcome(member, { kind: "counted", timestamp, value }, version);

@@ -38,6 +38,7 @@ import { locksKey } from "../../../core/version/strong/intent.ts";
 import { requestVote } from "../../../ports/peer-handler.ts";
 import type { Vote, VoteRequest } from "../../../core/messages/vote.ts";
 import { NO_INTENTS } from "../../../core/version/strong/intent-list.ts";
+import { withParent } from "../../../core/key-history/replacement.ts";
 
 /** How long a proposer waits for promises beyond the majority, if it needs them to tell whether a write is a retry. */
 const LATE_PROMISE_POLLS = 10;
@@ -236,7 +237,9 @@ export class Proposal {
     const { buggify, clock, engine, timestamps } = this.#modules;
     // A write id may leave the register only once a majority has stored it, or no majority of write histories would
     // know it. So if the value found may be undecided, it is first proposed unchanged.
-    if (!prepared.isDecided && mayEvictIds(this.#batch, prepared)) {
+    // A history needs the same for the parent of each version (`withParent`).
+    const hasHistory = this.#plan.properties.historySeconds !== undefined;
+    if (!prepared.isDecided && (hasHistory || mayEvictIds(this.#batch, prepared))) {
       const confirmation = this.#acceptOf(prepared.ballot, prepared);
       const confirming = this.#roundOf(confirmation);
       if ((await engine.run(confirming)) !== "met") return this.#lose(confirming);
@@ -255,7 +258,10 @@ export class Proposal {
       timestamp: nextTimestamp(found, timestamp),
       latest,
     });
-    const next = (applied ?? found).registerValue;
+    const value = (applied ?? found).registerValue;
+    // The write's coordinator may learn of the history before this node does.
+    const namesParent = hasHistory || value?.hasOrigin === true;
+    const next = namesParent ? withParent(this.#plan.key, prepared.registerValue, value) : value;
     // The window outlives the counter: a retry must be recognised after a PUT, a DELETE or the expiry, too. Aged
     // entries need no history, because no attempt of them is expected any more.
     const window = applied?.window ?? withoutAged(prepared.window, this.#modules.windowLimits);

@@ -32,6 +32,7 @@ import { committedVersion, withContent, withKeptTtl } from "./next-version.ts";
 import type { Applied, BatchModules } from "./operation-batch.ts";
 import { findEarlierAttempt, type Prepared } from "./prepared.ts";
 import { rejectionOf } from "../../intents/rejection.ts";
+import { originOf } from "../../../core/key-history/origin.ts";
 
 /** What a step does to the register that a round has found. */
 export interface Effect extends Pick<StepResult, "earlier" | "growthBytes" | "rejection"> {
@@ -205,10 +206,11 @@ export class StepEvaluator {
       return withKeptTtl(versionOf(plan, dot, ballot), plan, live);
     const sum = (counterOf(live?.content) ?? 0) + plan.write.update.delta;
     const content = contentOfCounter(sum, live?.content);
+    const origin = originOf(plan.write);
     // Only the increment that creates a counter sets its TTL.
     return live === undefined
       ? versionOf(withContent(plan, content), dot, ballot)
-      : { ...live, actor: dot.actor, writeId: plan.write.identity.writeId, content };
+      : { ...live, actor: dot.actor, writeId: plan.write.identity.writeId, content, origin };
   }
 
   #commit(

@@ -13,6 +13,8 @@ import {
   FIELDS_BYTES_MAX,
   fieldsBytes,
   FLAG_EXPIRY,
+  FLAG_ORIGIN,
+  FLAG_REPLACED,
   FLAG_TOMBSTONE,
   FLAGS_KNOWN,
   FLAGS_WITHOUT_EXPIRY,
@@ -29,7 +31,7 @@ import { FORMAT, FORMAT_WITHOUT_RECENT, MODE_LWW } from "../record-format.ts";
  * the same on disk and on the wire. The coordinator that creates a record encodes it once, and its checksum is
  * checked wherever it arrives:
  *
- *     format 2 | mode 1 | flags | timestamp, 8 | actor, 12 | expiry, 8? | lease, 17? | write id
+ *     format 2 | mode 1 | flags | timestamp, 8 | actor, 12 | expiry, 8? | lease, 17? | origin? | write id
  *     | content type? | content encoding? | recent: count, entries of 20 | value
  *     | CRC-32 of record key and everything before, 4
  *
@@ -86,7 +88,19 @@ export class LwwRecord implements RecentRange {
   }
 
   get versions(): readonly Version[] {
-    return [this.version];
+    return this.isEntry ? [] : [this.version];
+  }
+
+  /**
+   * Whether it is a history entry. That counts as a tombstone: it is deleted, and has no `versions`. So listings, quotas
+   * and garbage collection need not know of entries. Only `version` shows what it holds.
+   */
+  get isEntry(): boolean {
+    return ((this.bytes[FLAGS_OFFSET] ?? 0) & FLAG_REPLACED) !== 0;
+  }
+
+  get hasOrigin(): boolean {
+    return ((this.bytes[FLAGS_OFFSET] ?? 0) & FLAG_ORIGIN) !== 0;
   }
 
   /** Whether the version has an expiry, read from the flags without decoding it. */
@@ -123,11 +137,11 @@ export function lwwTimestampAt(bytes: Uint8Array, start: number): HlcTimestamp {
 }
 
 export function isTombstoneAt(bytes: Uint8Array, start: number): boolean {
-  return ((bytes[start + FLAGS_OFFSET] ?? 0) & FLAG_TOMBSTONE) !== 0;
+  return ((bytes[start + FLAGS_OFFSET] ?? 0) & (FLAG_TOMBSTONE | FLAG_REPLACED)) !== 0;
 }
 
 export function hasExpiryAt(bytes: Uint8Array, start: number): boolean {
-  return ((bytes[start + FLAGS_OFFSET] ?? 0) & FLAG_EXPIRY) !== 0;
+  return ((bytes[start + FLAGS_OFFSET] ?? 0) & (FLAG_EXPIRY | FLAG_REPLACED)) === FLAG_EXPIRY;
 }
 
 /** The end of the recent writes, which follow their count. @param recentAt the count's offset; 0 if there is no list */
@@ -218,10 +232,13 @@ function decodeVersion(bytes: Uint8Array): Version {
   const flags = reader.u8();
   const timestamp = reader.u64() as HlcTimestamp;
   const actor = readActor(reader);
-  const { expiresAt, lease, writeId, contentType, contentEncoding } = readFields(reader, flags);
+  const { expiresAt, lease, origin, writeId, contentType, contentEncoding } = readFields(reader, flags);
   if (bytes[0] !== FORMAT_WITHOUT_RECENT) reader.skip(reader.u8() * RECENT_ENTRY_BYTES);
   const content =
     flags & FLAG_TOMBSTONE ? undefined : { value: reader.rest(), contentType, contentEncoding };
+  const isReplaced = (flags & FLAG_REPLACED) !== 0;
+  if (origin !== undefined || isReplaced)
+    return { timestamp, actor, writeId, content, expiresAt, lease, origin, isReplaced };
   // A version without a lease has no `lease` property at all.
   if (lease !== undefined) return { timestamp, actor, writeId, content, expiresAt, lease };
   return { timestamp, actor, writeId, content, expiresAt };

@@ -2,7 +2,7 @@ import { compareBytes, equalBytes } from "../../encoding/bytes.ts";
 import type { RecordKey } from "../../record-key.ts";
 import { isOneWriteAfter, mergeRecent } from "../recent-writes.ts";
 import { withRecent, type LwwRecord } from "./lww-record.ts";
-import type { Content } from "../version.ts";
+import type { Content, Version } from "../version.ts";
 
 /**
  * Last write wins, ordered by (timestamp, tombstone over value, actor, write id). This is a total order on versions and
@@ -10,7 +10,7 @@ import type { Content } from "../version.ts";
  * permanently or resurrect deleted values. The recent writes of both records are merged.
  */
 export function mergeLww(key: RecordKey, stored: LwwRecord, incoming: LwwRecord): LwwRecord {
-  const isNewer = compareVersions(incoming, stored) > 0;
+  const isNewer = compareRecords(incoming, stored) > 0;
   const winner = isNewer ? incoming : stored;
   const loser = isNewer ? stored : incoming;
   // `mergeRecent` would find the same, but only after making views of both lists.
@@ -20,16 +20,32 @@ export function mergeLww(key: RecordKey, stored: LwwRecord, incoming: LwwRecord)
   return recent === known ? winner : withRecent(key, winner, recent);
 }
 
-function compareVersions(a: LwwRecord, b: LwwRecord): number {
+function compareRecords(a: LwwRecord, b: LwwRecord): number {
+  const byRank = a.isEntry || b.isEntry ? rankOf(a) - rankOf(b) : 0;
+  if (byRank !== 0) return byRank;
   if (a.timestamp !== b.timestamp) return a.timestamp < b.timestamp ? -1 : 1;
-  if (equalBytes(a.bytes, b.bytes)) return 0;
-  const x = a.version;
-  const y = b.version;
+  return equalBytes(a.bytes, b.bytes) ? 0 : compareVersions(a.version, b.version);
+}
+
+/**
+ * At the address of a history entry, a purge's tombstone wins whatever its timestamp: a replica that was down derives
+ * the entry when it returns, and dates it by the key's latest write. An entry that lacks its value loses.
+ */
+function rankOf(record: LwwRecord): number {
+  if (!record.isEntry) return 2;
+  return record.version.origin?.isValueDropped === true ? 0 : 1;
+}
+
+/** Positive if `x` wins over `y`. */
+export function compareVersions(x: Version, y: Version): number {
+  if (x.timestamp !== y.timestamp) return x.timestamp < y.timestamp ? -1 : 1;
   const xDead = x.content === undefined;
   const yDead = y.content === undefined;
   if (xDead !== yDead) return xDead ? 1 : -1;
   if (x.actor !== y.actor) return x.actor < y.actor ? -1 : 1;
   if (x.writeId !== y.writeId) return x.writeId < y.writeId ? -1 : 1;
+  // A version can return from the other site of a mirror, without its origin.
+  if ((x.origin === undefined) !== (y.origin === undefined)) return x.origin === undefined ? -1 : 1;
   // Two contents under one timestamp, actor and write id mean a bug elsewhere, but replicas must still converge.
   if (x.expiresAt !== y.expiresAt) return (x.expiresAt ?? Infinity) - (y.expiresAt ?? Infinity);
   return compareContents(x.content, y.content);

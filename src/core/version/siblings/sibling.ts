@@ -4,6 +4,7 @@ import type { ActorId } from "../../ids.ts";
 import {
   fieldsBytes,
   FLAG_EXPIRY,
+  FLAG_ORIGIN,
   FLAG_TOMBSTONE,
   FLAGS_KNOWN,
   flagsOf,
@@ -23,7 +24,8 @@ const FIXED_BYTES = 1 + TIMESTAMP_BYTES + 4;
  * One of the versions of a siblings record. Its bytes are merged and passed on as they are; the other fields
  * are decoded only on demand:
  *
- *     flags | timestamp, 8 | expiry, 8? | write id | content type? | content encoding? | value: length 4, bytes?
+ *     flags | timestamp, 8 | expiry, 8? | origin? | write id | content type? | content encoding?
+ *     | value: length 4, bytes?
  *
  * Numbers are sizes in bytes, and the flags say which fields with `?` are present. The actor is not repeated here,
  * because the record groups its siblings by actor.
@@ -57,6 +59,10 @@ export class Sibling {
 
   get version(): Version {
     return (this.#version ??= decode(this.actor, this.bytes));
+  }
+
+  get hasOrigin(): boolean {
+    return ((this.bytes[0] ?? 0) & FLAG_ORIGIN) !== 0;
   }
 
   /** Whether it is deleted or expired at this clock reading, determined without decoding the version. */
@@ -100,8 +106,11 @@ function decode(actor: ActorId, bytes: Uint8Array): Version {
   const reader = new ByteReader(bytes);
   const flags = reader.u8();
   const timestamp = reader.u64() as HlcTimestamp;
-  const { expiresAt, writeId, contentType, contentEncoding } = readFields(reader, flags);
-  if (flags & FLAG_TOMBSTONE) return { timestamp, actor, writeId, content: undefined, expiresAt };
-  const value = reader.bytes(reader.u32());
-  return { timestamp, actor, writeId, content: { value, contentType, contentEncoding }, expiresAt };
+  const { expiresAt, origin, writeId, contentType, contentEncoding } = readFields(reader, flags);
+  const content =
+    flags & FLAG_TOMBSTONE
+      ? undefined
+      : { value: reader.bytes(reader.u32()), contentType, contentEncoding };
+  if (origin !== undefined) return { timestamp, actor, writeId, content, expiresAt, origin };
+  return { timestamp, actor, writeId, content, expiresAt };
 }

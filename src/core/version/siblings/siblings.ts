@@ -22,6 +22,7 @@ import {
   supersededDuplicates,
   withoutCollected,
 } from "./retried-writes.ts";
+import { refOf, REPLACED_MAX } from "../../key-history/origin.ts";
 
 // The two operations on the record of a `siblings` key: `supersede` applies a client's write, and `mergeSiblings`
 // merges the records of two replicas. `causal/vector-clock.ts` decides which versions survive, and has a worked
@@ -79,7 +80,7 @@ export interface SupersedingWrite {
  * never reused.
  *
  * A delete that leaves other values only removes what its writer has seen, and adds no version. A tombstone is kept
- * only for a key with no values left, so that reads can report the delete.
+ * only for a key with no values left, so that reads can report the delete, or in a bucket with a history.
  */
 export function supersede(
   key: RecordKey,
@@ -111,13 +112,26 @@ export function supersede(
     return siblingsRecord(key, { entries, prunedUpTo, recent: mergedRecent, retried });
   };
   const isDelete = version.content === undefined;
-  if (isDelete && leavesValues) return recordOf(known);
+  if (isDelete && leavesValues && version.origin === undefined) return recordOf(known);
   const entry: ActorEntry = {
     actor: version.actor,
     discarded: writerEntry?.discarded ?? NO_TIMESTAMP,
-    siblings: [...(writerEntry?.siblings ?? []), Sibling.of(version)],
+    siblings: [...(writerEntry?.siblings ?? []), Sibling.of(naming(version, stored, known))],
   };
   return recordOf([...known.filter((other) => other !== writerEntry), entry]);
+}
+
+/** In a bucket with a history, a version names those that its write removes. */
+function naming(
+  version: Version,
+  before: readonly ActorEntry[],
+  after: readonly ActorEntry[],
+): Version {
+  if (version.origin === undefined) return version;
+  const kept = new Set(after.flatMap(({ siblings }) => siblings));
+  const removed = before.flatMap(({ siblings }) => siblings).filter((each) => !kept.has(each));
+  const replaces = removed.slice(0, REPLACED_MAX).map((each) => refOf(each.version));
+  return { ...version, origin: { ...version.origin, replaces } };
 }
 
 /** The values that would remain as siblings of a write with this context, at this clock reading. */

@@ -6,6 +6,7 @@ import type { Mode } from "../../../core/buckets/bucket.ts";
 import type { ScanPage } from "../../../core/messages/scan.ts";
 import {
   bucketOfRecordKey,
+  isHistoryKey,
   parseRecordKey,
   recordKeyPrefix,
   type RecordKey,
@@ -148,8 +149,9 @@ export class LocalOnlyKeys {
       const clusterConfig = this.#modules.clusterConfig();
       // The peer should already have the key, and both nodes must be its replicas. Otherwise a gap means nothing.
       if (!isSourceOf(clusterConfig, key, peer)) continue;
-      const mode = sharedBucket(clusterConfig, key, [this.#self, peer])?.mode;
-      if (mode === undefined) continue;
+      const bucket = sharedBucket(clusterConfig, key, [this.#self, peer]);
+      if (bucket === undefined) continue;
+      const mode = isHistoryKey(key) ? "lww" : bucket.mode;
       // An out-of-sync source proves nothing. Its older version is ignored, but a key that it lacks fails the page.
       if (watermark === undefined && older !== undefined) continue;
       if (watermark === undefined) return false;

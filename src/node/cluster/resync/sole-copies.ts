@@ -5,6 +5,7 @@ import { PARTITION_COUNT } from "../../../core/partition.ts";
 import {
   bucketNameEnd,
   bucketOfRecordKey,
+  isHistoryKey,
   parseRecordKey,
   partitionOfRecordKey,
   recordKeyPrefix,
@@ -224,7 +225,7 @@ async function findUndefinedBuckets(
     const name = bucketOfRecordKey(key);
     // The byte after the bucket's name says how many segments of a key form its partition key; 0 if it has none.
     const partitionSegments = key[bucketNameEnd(key)] ?? 0;
-    if (!isDefinedOrRemoved(config, name))
+    if (!isDefinedOrRemoved(config, name) && !isHistoryKey(key))
       found.set(name, { name, mode: record.mode, partitionSegments });
     // Skips the rest of this bucket in this partition.
     after = recordKeysOf(partitionOfRecordKey(key), name).before;

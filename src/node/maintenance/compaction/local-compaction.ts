@@ -207,6 +207,7 @@ export class LocalCompaction extends Worker {
     const collectableAtByCause = {
       age: agedAtMs,
       changes: msOfTimestamp(deadSince) + heldForMs,
+      history: agedAtMs + heldForMs,
       mirror: null,
       watermark: null,
     };

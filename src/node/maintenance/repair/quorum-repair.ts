@@ -3,7 +3,7 @@ import { awaitsLowerW, type QuorumRepairStatus } from "../../../core/buckets/quo
 import { EMPTY_BYTES, equalBytes, latin1, latin1Text } from "../../../core/encoding/bytes.ts";
 import { KvError } from "../../../core/errors.ts";
 import type { BucketName, Key, NodeId } from "../../../core/ids.ts";
-import type { Bucket } from "../../../core/layout/replica-set.ts";
+import { rangesOf, type Bucket } from "../../../core/layout/replica-set.ts";
 import { mergePages } from "../../../core/listing/merge-pages.ts";
 import { replicaGroups, type ReplicaGroup } from "../../../core/listing/replica-groups.ts";
 import type { ListResponse } from "../../../core/messages/list.ts";
@@ -47,12 +47,17 @@ interface Job {
 interface Cursor {
   /** The transition, the layout and the data directories for which the cursor counts. */
   readonly scope: string;
-  /** The number of repaired partitions, in the order of their replica groups. */
+  /** The number of repaired partitions, in the order of their replica groups. They count again for a history. */
   done: number;
   /** Set once a group has needed more than one page. Partitions are then compared one by one. */
   isLarge?: true;
   /** The last repaired key of the next partition, as Latin-1 text. */
   after?: string | undefined;
+}
+
+/** The partitions of a replica group that are left to repair, in one range of the bucket's records. */
+interface Rest extends ReplicaGroup {
+  readonly partitionSegments: number | undefined;
 }
 
 /** Why a repair cannot go on now; undefined if it can. */
@@ -120,7 +125,8 @@ export class QuorumRepair extends Worker {
       const result = awaitsLowerW(bucket) ? undefined : await this.#turn(job, stored.get(name));
       if (this.isStopped) return undefined;
       const isBlocked = typeof result === "string";
-      if (result === undefined || (!isBlocked && result.done === PARTITION_COUNT)) {
+      const ranges = rangesOf(bucket).length;
+      if (result === undefined || (!isBlocked && result.done >= ranges * PARTITION_COUNT)) {
         const step = { kind: "switch-quorums", name, repairedSince: result && since } as const;
         await changes.enqueue(step, clock.now() + CHANGE_MS_MAX);
         continue;
@@ -128,7 +134,7 @@ export class QuorumRepair extends Worker {
       if (isBlocked) this.noteFailure(new JobFailure(`bucket '${name}' is blocked: ${result}`));
       const cursor = isBlocked ? stored.get(name) : result;
       if (cursor !== undefined) cursors.set(name, cursor);
-      const partitionsLeft = PARTITION_COUNT - (cursor?.done ?? 0);
+      const partitionsLeft = PARTITION_COUNT - Math.floor((cursor?.done ?? 0) / ranges);
       status.push({ bucket: name, partitionsLeft, ...(isBlocked && { blocker: result }) });
     }
     this.#status = status;
@@ -151,10 +157,13 @@ export class QuorumRepair extends Worker {
     const cursor: Cursor = stored?.scope === scope ? { ...stored } : { scope, done: 0 };
     const groups = replicaGroups((partition) => layout.sources(partition, job.bucket));
     // For each partition, the rest of its group.
-    const rests = groups.flatMap(({ replicas, partitions }) =>
+    const ofRange = groups.flatMap(({ replicas, partitions }) =>
       partitions.map((_, at) => ({ replicas, partitions: partitions.slice(at) })),
     );
-    assert(rests.length === PARTITION_COUNT, "a repair covers every partition");
+    assert(ofRange.length === PARTITION_COUNT, "a repair covers every partition");
+    const rests = rangesOf(job.bucket).flatMap((partitionSegments) =>
+      ofRange.map((rest) => ({ ...rest, partitionSegments })),
+    );
     let blocker = stored?.scope === scope ? undefined : await this.#undrained(job);
     const until = clock.now() + TURN_MS;
     let pages = 0;
@@ -185,9 +194,10 @@ export class QuorumRepair extends Worker {
   }
 
   /** Moves the cursor, in place, if all replicas now have the keys of its next page. */
-  async #repairPage({ name, bucket }: Job, rest: ReplicaGroup, cursor: Cursor): Promise<Blocker> {
+  async #repairPage({ name, bucket }: Job, rest: Rest, cursor: Cursor): Promise<Blocker> {
     const { clock, repair, replicas } = this.#modules;
-    const { n, partitionSegments } = bucket;
+    const { n } = bucket;
+    const { partitionSegments } = rest;
     const partitions = cursor.isLarge ? rest.partitions.slice(0, 1) : rest.partitions;
     const after = cursor.after === undefined ? undefined : (latin1(cursor.after) as Key);
     const range = { bucket: name, partitionSegments, prefix: EMPTY_BYTES, after };

@@ -7,7 +7,7 @@ import { BATCH_ITEMS_MAX, GROUPED_VALUE_BYTES_MAX } from "../../../core/limits/b
 import { changedAt, NO_HASH, recordHash } from "../../../core/merkle/record-hash.ts";
 import type { DigestResponse, ReadResponse } from "../../../core/messages/response.ts";
 import type { TreeEntry, TreeId } from "../../../core/messages/tree.ts";
-import type { RecordKey } from "../../../core/record-key.ts";
+import { isHistoryKey, type RecordKey } from "../../../core/record-key.ts";
 import type { GroupResponse, ReplicaResponse } from "../../../core/response.ts";
 import type { Instant } from "../../../ports/clock.ts";
 import { KEYS_AT_A_TIME, type StoredMetadata } from "../../replica/store/stored-records.ts";
@@ -119,7 +119,8 @@ export class RecordPuller {
    */
   #isGroupable({ tree, entry }: Difference): boolean {
     const { clusterConfig, store } = this.#modules;
-    if (clusterConfig().buckets.get(tree.bucket)?.mode === "strong") return false;
+    const isStrong = clusterConfig().buckets.get(tree.bucket)?.mode === "strong";
+    if (isStrong && !isHistoryKey(entry.key)) return false;
     return entry.recordBytes <= GROUPED_VALUE_BYTES_MAX && !store.quarantine.has(entry.key);
   }
 

@@ -25,6 +25,7 @@ import type { TombstoneGc, TombstoneGcOptions } from "../tombstone-gc/tombstone-
 import { Repairs, type RepairModules } from "./repairs.ts";
 import { bucketWatermark } from "../../../core/mirror/mirror.ts";
 import { locksKey } from "../../../core/version/strong/intent.ts";
+import { rangesOf } from "../../../core/layout/replica-set.ts";
 
 /** The timeout for the replicas' responses for one page. */
 const PAGE_MS_MAX = 10_000;
@@ -269,21 +270,24 @@ export class Scrub extends Worker {
    */
   #groupsToCompare(
     bucket: BucketName,
-    { mode, n, partitionSegments }: BucketProperties,
+    properties: BucketProperties,
   ): readonly PartitionGroup[] {
+    const { mode, n } = properties;
     const { clusterConfig, replicas } = this.#modules;
     const { layout } = clusterConfig();
     const replicasOf = (partition: number): readonly NodeId[] => layout.sources(partition, { n });
     const isFirstLiveReplica = (partition: number): boolean =>
       replicasOf(partition).find((node) => replicas.isPrompt(node)) === replicas.self;
-    return replicaGroups(replicasOf).map(({ partitions, replicas: nodes }) => ({
+    const groups = replicaGroups(replicasOf).map(({ partitions, replicas: nodes }) => ({
       bucket,
-      partitionSegments,
       replicas: nodes,
       partitions: partitions.filter(isFirstLiveReplica),
       // A single replica cannot differ, but in `siblings` and `strong` buckets a repair also removes expired values.
       responsesMin: nodes.length === 1 && mode !== "lww" ? 1 : 2,
     }));
+    return rangesOf(properties).flatMap((partitionSegments) =>
+      groups.map((group) => ({ ...group, partitionSegments })),
+    );
   }
 
   /** @returns the position of the next page */

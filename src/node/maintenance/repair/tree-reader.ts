@@ -12,10 +12,10 @@ import type {
   TreeResponse,
 } from "../../../core/messages/tree.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
-import { recordKeysOf } from "../../../core/record-key.ts";
+import { HISTORY_SEGMENTS, recordKeysOf } from "../../../core/record-key.ts";
 import { ok, type Failure, type ReplicaResponse } from "../../../core/response.ts";
 import { isCollectable } from "../../../core/version/gc-eligibility.ts";
-import type { ScanRange } from "../../../ports/storage.ts";
+import type { KeyPage, ScanRange } from "../../../ports/storage.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { Store } from "../../replica/store/store.ts";
 import { hashRecords, TREE_PAGE, type HashedRecord } from "../../replica/store/trees/tree-scan.ts";
@@ -189,11 +189,16 @@ export class TreeReader {
     const { storage } = this.#modules.store;
     const { partition, bucket, slotRange, after } = request;
     const partitionSegments = this.#modules.clusterConfig().buckets.get(bucket)?.partitionSegments;
-    const range = resumed(
-      indexRangeOfSlots(partition, { bucket, partitionSegments }, slotRange),
-      after,
-    );
-    const page = await storage.scanKeys(range, TREE_PAGE.entriesMax);
+    const scan = (segments: number | undefined): Promise<KeyPage> => {
+      const range = indexRangeOfSlots(partition, { bucket, partitionSegments: segments }, slotRange);
+      return storage.scanKeys(resumed(range, after), TREE_PAGE.entriesMax);
+    };
+    let page = await scan(partitionSegments);
+    // The tree also has the entries of the bucket's history, even after that was turned off.
+    if (page.ended && !page.damaged) {
+      const rest = await scan(HISTORY_SEGMENTS);
+      page = { ...rest, keys: [...page.keys, ...rest.keys] };
+    }
     if (page.damaged) return undefined;
     const keys = page.keys.flatMap((entry) => recordKeyOfIndex(entry) ?? []);
     const entries: TreeEntry[] = [];

@@ -8,6 +8,7 @@ import {
   bucketOfRecordKey,
   parseRecordKey,
   recordKeyPrefix,
+  isHistoryKey,
   isPlacedBy,
   type RecordKey,
 } from "../../../core/record-key.ts";
@@ -30,6 +31,7 @@ import { CollectionPace } from "./collection-pace.ts";
 import type { TombstoneGc, TombstoneGcOptions } from "./tombstone-gc.ts";
 import { bucketWatermark, retainsTombstones, type Mirror } from "../../../core/mirror/mirror.ts";
 import { assert } from "../../../core/assert.ts";
+import { limitedByHistory } from "../../../core/key-history/coverage.ts";
 
 /** A page ends early once it has this many bytes for each record that it may have. */
 const PAGE_BYTES_PER_RECORD = 1_024;
@@ -72,9 +74,9 @@ export interface KeptRecord {
   readonly bytes: number;
   /** Its last write, promise or expiry. The GC watermark must reach this. */
   readonly deadSince: HlcTimestamp;
-  /** Set if the GC watermark has passed it, but the change feed or the mirror of its bucket still needs it. */
-  readonly heldBy: "changes" | "mirror" | undefined;
-  /** How long the bucket's change feed keeps tombstones. */
+  /** Set if the GC watermark has passed it, but the change feed, history or mirror of its bucket still needs it. */
+  readonly heldBy: "changes" | "history" | "mirror" | undefined;
+  /** How long the bucket's change feed or history keeps tombstones. */
   readonly heldForMs: number;
 }
 
@@ -102,6 +104,7 @@ export interface SweepRequest {
  *
  * Some buckets keep their tombstones longer, because others have yet to learn of the delete:
  * - A change feed keeps them for `deletesKeptSeconds`, for subscribers that are disconnected.
+ * - A history keeps them for `historySeconds`. Its entries count as tombstones (`limitedByHistory`).
  * - A mirror keeps them until the other site has them (`peerFence`), and while older versions can still arrive from
  *   that site (`bucketWatermark`).
  *
@@ -275,7 +278,10 @@ export class Sweeper extends Worker {
       record,
       tombstoneGc.watermarkFor(record.mode, clusterWatermark),
     );
-    const holder = isCollectable(record, unmirrored) ? "mirror" : "changes";
+    const { changesSince, deletesKeptSeconds = 0, historySeconds = 0 } = clusterConfig().buckets.get(bucket) ?? {};
+    const feedSeconds = changesSince === undefined ? 0 : deletesKeptSeconds;
+    const keeper = historySeconds > feedSeconds ? "history" : "changes";
+    const holder = isCollectable(record, unmirrored) ? "mirror" : keeper;
     const expiries = record.versions.map(({ expiresAt = 0 }) => timestampOfMs(expiresAt));
     const promised = record.mode === "strong" ? timestampOfBallot(record.promised) : NO_TIMESTAMP;
     const writtenAt = record.mode === "siblings" ? record.lastWriteAt : record.timestamp;
@@ -284,19 +290,20 @@ export class Sweeper extends Worker {
       bytes: key.length + recordBytes,
       deadSince: Math.max(writtenAt, promised, ...expiries) as HlcTimestamp,
       heldBy: isPastWatermark ? holder : undefined,
-      heldForMs: 1_000 * (clusterConfig().buckets.get(bucket)?.deletesKeptSeconds ?? 0),
+      heldForMs: 1_000 * Math.max(feedSeconds, historySeconds),
     });
   }
 
   /**
-   * The timestamp up to which the bucket's tombstones can be collected. Buckets with a change feed keep them longer.
+   * The timestamp up to which the bucket's tombstones can be collected. A change feed or a history keeps them longer.
    */
   #collectableUpTo(bucket: BucketName, clusterWatermark: HlcTimestamp): HlcTimestamp {
     const { clock, clusterConfig, tombstoneGc } = this.#modules;
     const properties = clusterConfig().buckets.get(bucket);
     // Earlier releases did not fence or compare `strong` and `siblings` records, so `watermarkFor` ignores a watermark
     // from before the upgrade for those modes. An unknown bucket may be `strong`, so it is treated as such.
-    const watermark = tombstoneGc.watermarkFor(properties?.mode ?? "strong", clusterWatermark);
+    const ofMode = tombstoneGc.watermarkFor(properties?.mode ?? "strong", clusterWatermark);
+    const watermark = limitedByHistory(ofMode, properties);
     if (properties?.changesSince === undefined) return watermark;
     const feedLimit = timestampOfMs(
       Math.max(0, clock.wallMs() - 1_000 * properties.deletesKeptSeconds),
@@ -322,7 +329,7 @@ export class Sweeper extends Worker {
     // An outdated configuration, such as one salvaged from a corrupt disk, may list a name that has since been reused.
     if (removed.has(bucket)) return !this.#modules.isBehind();
     const properties = buckets.get(bucket);
-    const fitsBucket = properties !== undefined && isPlacedBy(key, properties);
+    const fitsBucket = properties !== undefined && (isPlacedBy(key, properties) || isHistoryKey(key));
     if (fitsBucket || this.#modules.isBehind()) return false;
     const intents = record.mode === "strong" ? record.intents : [];
     const timestamp = Math.max(record.timestamp, ...intents.map((intent) => intent.timestamp));

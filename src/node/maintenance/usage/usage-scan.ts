@@ -5,6 +5,7 @@ import type { Bucket } from "../../../core/layout/replica-set.ts";
 import { PARTITION_COUNT } from "../../../core/partition.ts";
 import {
   bucketOfRecordKey,
+  isHistoryKey,
   isInBucket,
   keyOfRecordKey,
   parseRecordKey,
@@ -53,6 +54,7 @@ interface Tally {
   bytes: number;
   /** Includes expired values. */
   tombstones: number;
+  historyBytes: number;
   /** The number of partitions of which this member is an in-sync replica. */
   owned: number;
   /** How many of those were read. */
@@ -76,7 +78,7 @@ export class UsageScan {
   constructor(options: UsageScanOptions, modules: UsageScanModules) {
     this.#options = options;
     this.#modules = modules;
-    const nothing = { keys: 0, bytes: 0, tombstones: 0, owned: 0, counted: 0 };
+    const nothing = { keys: 0, bytes: 0, tombstones: 0, historyBytes: 0, owned: 0, counted: 0 };
     this.#tallies = new Map(
       [...options.clusterConfig.buckets]
         .toSorted(([a], [b]) => (a < b ? -1 : 1))
@@ -158,6 +160,10 @@ export class UsageScan {
       if (tally === undefined) continue;
       const stored = decodeMetadataRecord(address, value);
       if (stored.kind !== "metadata") continue;
+      if (isHistoryKey(address)) {
+        tally.historyBytes += key.length + stored.recordBytes;
+        continue;
+      }
       if (!isLive(stored.record, now)) {
         tally.tombstones += 1;
         continue;

@@ -5,7 +5,7 @@ import { reserveWriteOfRecord } from "../../../core/usage/reserve-writes.ts";
 import { NO_HASH } from "../../../core/merkle/record-hash.ts";
 import { compareBytes, concatBytes, latin1Text } from "../../../core/encoding/bytes.ts";
 import { livenessOf, rowOf } from "../../../core/listing/index-row.ts";
-import type { RecordKey } from "../../../core/record-key.ts";
+import { isHistoryKey, type RecordKey } from "../../../core/record-key.ts";
 import type { KvRecord } from "../../../core/version/record.ts";
 import { keyTextOf } from "../../../core/version/strong/intent.ts";
 import { NO_CHARGE } from "../../../core/usage/quota.ts";
@@ -57,6 +57,8 @@ import { StoredSizes } from "./quotas/stored-sizes.ts";
 import type { MirrorConfig } from "../../../core/mirror/mirror.ts";
 import type { WriteHistory } from "./history/write-history.ts";
 import type { Backlog } from "../../../core/limits/batch-limits.ts";
+import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
+import { entryWritesOf } from "./key-history/entry-writes.ts";
 
 type WaitingPut = MetadataWrite & {
   /** Set if the writes are a copied range: the records in it. None of their keys was stored before. */
@@ -67,7 +69,7 @@ type WaitingPut = MetadataWrite & {
 interface CopiedRecord extends RecordChange {
   readonly merged: KvRecord;
   readonly isCopy: true;
-  readonly isVisibleChange: true;
+  readonly isVisibleChange: boolean;
 }
 
 interface WaitingCopy extends CopiedRange {
@@ -110,7 +112,7 @@ interface CommitPosition {
 interface CommitQueueModules extends BaseModules {
   readonly cache: RecordCache;
   readonly changeLog: Pick<ChangeLog, "stage" | "stored">;
-  readonly clusterConfig?: () => MirrorConfig;
+  readonly clusterConfig?: () => MirrorConfig & Partial<Pick<ClusterConfig, "buckets">>;
   readonly watermark: GcWatermark;
   /** The ids of applied writes, by which retries are recognised. */
   readonly history: WriteHistory;
@@ -472,7 +474,7 @@ export class CommitQueue {
         merged: record,
         replacedHash: NO_HASH,
         isCopy: true,
-        isVisibleChange: true,
+        isVisibleChange: !isHistoryKey(key),
       });
     }
     return { writes, copied };
@@ -503,7 +505,7 @@ export class CommitQueue {
     this.#isCommitting = true;
     const takenAt = clock.now();
     const budget = new BatchBudget(space.largeBytesMax, telemetry);
-    const commits = await this.#merger.merge(KeyCommit.group(writers, this.#modules), budget);
+    const commits = await this.#merge(writers, budget);
     const batch = this.#assemble(writers, commits, puts);
 
     const sync = batch.durability !== "buffered";
@@ -522,6 +524,20 @@ export class CommitQueue {
     space.spent(sizeOfBatch(batch.writes), budget.spentBytes);
     this.#reporter.report(writers, { takenAt, readAt, sync });
     this.#respond(batch);
+  }
+
+  /**
+   * Merges the keys first, and then the records of their histories. An entry that a key's merge yields may also arrive
+   * from a peer in this batch, and each address must have a single `KeyCommit`.
+   */
+  async #merge(writers: readonly QueuedWrite[], budget: BatchBudget): Promise<readonly KeyCommit[]> {
+    const modules = this.#modules;
+    const arrived = writers.filter(({ key }) => isHistoryKey(key));
+    const ofKeys = arrived.length === 0 ? writers : writers.filter(({ key }) => !isHistoryKey(key));
+    const commits = await this.#merger.merge(KeyCommit.group(ofKeys, modules), budget);
+    const entries = entryWritesOf(commits, budget, modules.telemetry).concat(arrived);
+    if (entries.length === 0) return commits;
+    return commits.concat(await this.#merger.merge(KeyCommit.group(entries, modules), budget));
   }
 
   /**
@@ -590,10 +606,10 @@ export class CommitQueue {
   #respond({ commits, copied, expired, puts }: Batch): void {
     const { cache } = this.#modules;
     for (const commit of commits) this.#finish(commit);
-    for (const { key, merged } of copied) {
+    for (const { isVisibleChange, key, merged } of copied) {
       this.sizes.changed(key, merged, NO_CHARGE);
       cache.drop(key);
-      this.#notifyListeners(key);
+      if (isVisibleChange) this.#notifyListeners(key);
     }
     cache.endWrite();
     for (const key of expired) this.#notifyListeners(key);
@@ -612,7 +628,7 @@ export class CommitQueue {
     // Quarantined records are not cached, and the tombstones of a bulk delete would push out live ones.
     // `commit.keyText` is the key as text, and only saves converting it again.
     if (!commit.isConfirmed || merged === undefined || quarantine.has(key)) cache.drop(key);
-    else if (commit.isBulkDelete) cache.drop(key, commit.keyText);
+    else if (commit.isBulkDelete || commit.isOfHistory) cache.drop(key, commit.keyText);
     else if (commit.isChanged) cache.addCommitted(key, merged, commit.keyText);
     for (const writer of commit.writers) respondTo(writer, commit.responseTo(writer));
   }

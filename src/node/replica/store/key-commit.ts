@@ -3,7 +3,7 @@ import { APPLIED, type ReplicaResponse } from "../../../core/response.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../../core/hlc.ts";
 import { livenessOf, NO_EXPIRY, rowOf } from "../../../core/listing/index-row.ts";
 import { recordHash } from "../../../core/merkle/record-hash.ts";
-import { partitionOfRecordKey, type RecordKey } from "../../../core/record-key.ts";
+import { bucketOfRecordKey, isHistoryKey, partitionOfRecordKey, type RecordKey } from "../../../core/record-key.ts";
 import {
   isCollectable,
   isExpiredEverywhere,
@@ -24,6 +24,9 @@ import type { StoredMetadata } from "./stored-records.ts";
 import type { StoredSizes } from "./quotas/stored-sizes.ts";
 import { chargeOf, type Charge } from "../../../core/usage/quota.ts";
 import type { WriteHistory } from "./history/write-history.ts";
+import type { ReplacedVersion } from "../../../core/key-history/entry.ts";
+import { hasOrigin, replacedVersions } from "../../../core/key-history/replacement.ts";
+import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 
 const DAMAGED: ReplicaResponse<"applied"> = { kind: "refused", reason: "damaged-record" };
 const NO_TIMES: readonly number[] = [];
@@ -40,6 +43,7 @@ const FENCED: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired" 
 export type Mergeable = Exclude<StoredMetadata, { kind: "failed" | "newer" }>;
 
 interface KeyCommitModules {
+  readonly clusterConfig?: () => Partial<Pick<ClusterConfig, "buckets">>;
   readonly intentLog: Pick<IntentLog, "note">;
   readonly intents: Pick<OpenIntents, "note">;
   readonly leases: LeaseTimers;
@@ -86,6 +90,10 @@ export class KeyCommit {
   indexWrites: readonly StorageWrite[] | undefined;
   /** The key's row in the listing index may differ from `row`. */
   isRowChanged = false;
+  /** The versions that the writes have replaced, if the bucket keeps a history. */
+  replaced: ReplacedVersion[] | undefined;
+  /** The record is part of a key's history. */
+  readonly isOfHistory: boolean;
 
   readonly #modules: KeyCommitModules;
 
@@ -94,6 +102,7 @@ export class KeyCommit {
     this.key = first.key;
     this.writers = [first];
     this.keyText = id;
+    this.isOfHistory = isHistoryKey(first.key);
   }
 
   static group(writers: readonly QueuedWrite[], modules: KeyCommitModules): readonly KeyCommit[] {
@@ -119,13 +128,15 @@ export class KeyCommit {
     this.#describeReplaced(stored, sizes);
     this.merged = before;
     this.#fencedWrites = undefined;
+    this.replaced = undefined;
     for (const writer of this.writers) this.#apply(writer, fence);
     // The ids of the writes in the corrupt record are lost, so the write history is no longer complete.
     if (this.endsQuarantine) this.#modules.history.noteGap(partitionOfRecordKey(this.key));
     if (before !== undefined && this.merged === undefined)
       assert(this.writers.some(mayRemove), "merging a write never removes a record");
     this.#describeChange(before);
-    this.needsValues = !this.#isIndexOnly && needsUnreadValues(stored, this.merged);
+    const recordsValue = this.replaced !== undefined && stored.kind === "metadata";
+    this.needsValues = recordsValue || (!this.#isIndexOnly && needsUnreadValues(stored, this.merged));
   }
 
   /** Keeps what the storage, the Merkle trees and the quotas need to know of the stored record. */
@@ -146,7 +157,11 @@ export class KeyCommit {
     const { record } = writer;
     if (writer.next !== undefined) {
       // On a quarantined key, `responseTo` refuses such a write.
-      if (!this.#wasQuarantined) this.#setMerged(writer.next(this.merged));
+      if (this.#wasQuarantined) return;
+      const before = this.merged;
+      this.#setMerged(writer.next(before));
+      // Maintenance removes only what is collectable or stale.
+      if (writer.isMaintenance !== true) this.#noteLoser(before, fence);
       return;
     }
     // A restore discards a quarantined register, because a merge could keep a value whose tombstone the others have
@@ -159,13 +174,29 @@ export class KeyCommit {
       this.#fencedWrites.add(writer);
       return;
     }
-    this.#setMerged(merge(this.key, this.#baseFor(writer), record));
+    const base = this.#baseFor(writer);
+    this.#setMerged(merge(this.key, base, record));
+    this.#noteLoser(base, fence);
+    // A version that arrives too late may have been read elsewhere, and this replica's acknowledgement counts for it.
+    this.#noteLoser(record, fence);
     // The write history remembers the ids of applied writes, even if their record loses the merge. A register is left
     // out: one that loses may hold an abandoned proposal, whose writes were never applied.
     const { history } = this.#modules;
     if (record.mode !== "strong") history.noteArrived(this.key, record, this.merged);
     // But a copy stands in for a lost register. Its ids count as if it had come before the one that replaces it.
     else if (writer.isCopy === true) history.noteReplaced(this.key, record, this.merged);
+  }
+
+  /**
+   * Notes the versions of the record that `merged` lacks. An origin shows that the bucket has a history even to a
+   * replica whose configuration does not say so yet.
+   */
+  #noteLoser(loser: KvRecord | undefined, fence: HlcTimestamp): void {
+    const { key, merged } = this;
+    if (loser === undefined || merged === undefined || loser === merged || this.isOfHistory) return;
+    const bucket = this.#modules.clusterConfig?.().buckets?.get(bucketOfRecordKey(key));
+    if (bucket?.historySeconds === undefined && !hasOrigin(merged)) return;
+    for (const each of replacedVersions(loser, merged, fence)) (this.replaced ??= []).push(each);
   }
 
   /** Compares `merged` with the stored record, `before`. */
@@ -176,8 +207,9 @@ export class KeyCommit {
       !this.#wasQuarantined && this.writers.some(({ rewrites }) => rewrites === true);
     if (isRewritten) this.#replacedBytes = undefined;
     this.isChanged = this.merged !== before || this.endsQuarantine || isRewritten;
-    this.isVisibleChange = this.isChanged && !isSameToReaders(before, this.merged);
-    this.addedShortLived = this.isVisibleChange ? addedShortLived(before, this.merged) : 0;
+    const isNew = this.isChanged && !isSameToReaders(before, this.merged);
+    this.isVisibleChange = isNew && !this.isOfHistory;
+    this.addedShortLived = isNew ? addedShortLived(before, this.merged) : 0;
     this.replacedExpiries = this.isVisibleChange ? expiryTimesOf(before) : NO_TIMES;
     // A quarantined key keeps its rows, because it is unknown which ones its corrupt record needs.
     for (const { staleExpiry } of this.writers)

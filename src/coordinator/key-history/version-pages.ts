@@ -1,0 +1,126 @@
+import { END_OF_TIME, NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
+import type { Key } from "../../core/ids.ts";
+import { lastWriteOf } from "../../core/key-history/replacement.ts";
+import type { StoredVersion } from "../../core/key-history/slice.ts";
+import { LIST_ENTRIES_MAX } from "../../core/listing/merge-pages.ts";
+import { withoutValue } from "../../core/version/metadata-record.ts";
+import type { KvRecord } from "../../core/version/record.ts";
+import { isExpired } from "../../core/version/version.ts";
+import type { KeyVersion, VersionsRequest } from "../../ports/history.ts";
+import type { Coverage } from "./key-coverage.ts";
+import type { KeyHistory } from "./key-history.ts";
+import type { PageBuilder, ScopeKey } from "./scope-pages.ts";
+
+/** A page ends with the item that brings its keys and values to this many bytes. */
+export const PAGE_BYTES_MAX = 4 * 1024 * 1024;
+const VALUES_AT_ONCE = 32;
+
+export type OpenKey = (key: Key, settledUpTo?: HlcTimestamp) => Promise<KeyHistory | undefined>;
+
+interface KeyVersions {
+  readonly versions: readonly KeyVersion[];
+  /** The key has further versions, up to this timestamp. */
+  readonly rest: HlcTimestamp | undefined;
+}
+
+/** One page of the versions of a scope. */
+export class VersionPage implements PageBuilder<KeyVersions> {
+  readonly versions: KeyVersion[] = [];
+  readonly keysWanted: number;
+  readonly isWanted: ((record: KvRecord) => boolean) | undefined;
+  readonly #request: VersionsRequest;
+  readonly #coverage: Coverage;
+  readonly #open: OpenKey;
+  #bytes = 0;
+
+  constructor(request: VersionsRequest, coverage: Coverage, open: OpenKey) {
+    const { limit, since } = request;
+    this.#request = request;
+    this.#coverage = coverage;
+    this.#open = open;
+    this.keysWanted = since === undefined ? limit : LIST_ENTRIES_MAX;
+    // The transaction of an intent may have committed.
+    this.isWanted =
+      since === undefined
+        ? undefined
+        : (record) =>
+            lastWriteOf(record) > since || (record.mode === "strong" && record.intents.length > 0);
+  }
+
+  async visit({ key, upTo = END_OF_TIME }: ScopeKey): Promise<KeyVersions> {
+    const history = await this.#open(key);
+    if (history === undefined) return { versions: [], rest: undefined };
+    this.#coverage.checkPurge(history);
+    const found: StoredVersion[] = [];
+    let bytes = this.#bytes;
+    let rest: HlcTimestamp | undefined;
+    for await (const stored of this.#selected(history, upTo)) {
+      const isFull = this.#isFull(this.versions.length + found.length, bytes);
+      if (isFull && stored.ref.timestamp !== found.at(-1)?.ref.timestamp) {
+        rest = stored.ref.timestamp;
+        break;
+      }
+      found.push(stored);
+      bytes += this.#sizeOf(key, stored.valueBytes);
+    }
+    this.#coverage.checkGap(history);
+    const versions: KeyVersion[] = [];
+    for (let at = 0; at < found.length; at += VALUES_AT_ONCE) {
+      const some = found.slice(at, at + VALUES_AT_ONCE);
+      const read = await Promise.all(some.map((stored) => this.#resultOf(key, stored, history)));
+      versions.push(...read.filter((each) => each !== undefined));
+    }
+    return { versions, rest };
+  }
+
+  add({ rest, versions }: KeyVersions): "more" | "full" | HlcTimestamp {
+    // Other keys may have filled the page since this one was visited.
+    for (const [at, each] of versions.entries()) {
+      const { timestamp } = each.version;
+      const isTie = timestamp === versions[at - 1]?.version.timestamp;
+      if (!isTie && this.#isFull(this.versions.length, this.#bytes)) return timestamp;
+      this.versions.push(each);
+      this.#bytes += this.#sizeOf(each.key, each.valueBytes);
+    }
+    return rest ?? (this.#isFull(this.versions.length, this.#bytes) ? "full" : "more");
+  }
+
+  /** Those after `since`, or else those that were visible at some covered moment. */
+  async *#selected(history: KeyHistory, upTo: HlcTimestamp): AsyncGenerator<StoredVersion> {
+    const { since = NO_TIMESTAMP } = this.#request;
+    const { bucketFrom } = this.#coverage;
+    for await (const stored of history.versions(upTo)) {
+      const { replacedAt = END_OF_TIME, version } = stored;
+      if (version.timestamp <= since) return;
+      this.#coverage.checkRecorded(version);
+      if (version.timestamp > bucketFrom) {
+        yield stored;
+        continue;
+      }
+      const wasLive = version.content !== undefined && !isExpired(version, bucketFrom);
+      if (wasLive && replacedAt > bucketFrom) yield stored;
+      if (history.head.mode !== "siblings") return;
+    }
+  }
+
+  async #resultOf(key: Key, stored: StoredVersion, history: KeyHistory): Promise<KeyVersion | undefined> {
+    const { replacedAt, valueBytes } = stored;
+    // A version whose value was dropped is left out, so that nobody takes it for an empty one.
+    const isDropped = stored.version.origin?.isValueDropped === true;
+    if (isDropped) this.#coverage.check(replacedAt, "a value was dropped from a full disk");
+    const version = this.#request.withValues
+      ? await history.withValue(stored)
+      : withoutValue(stored.version);
+    if (version === undefined || isDropped) return undefined;
+    const isCurrent = replacedAt === undefined;
+    return { key, version, user: version.origin?.user, valueBytes, isCurrent };
+  }
+
+  #sizeOf(key: Key, valueBytes: number): number {
+    return key.length + (this.#request.withValues ? valueBytes : 0);
+  }
+
+  #isFull(count: number, bytes: number): boolean {
+    return count >= this.#request.limit || bytes >= PAGE_BYTES_MAX;
+  }
+}
