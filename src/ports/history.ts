@@ -1,7 +1,7 @@
 import type { HlcTimestamp } from "../core/hlc.ts";
 import type { BucketName, Key } from "../core/ids.ts";
 import type { Version } from "../core/version/version.ts";
-import type { QuorumFacts, ReadResult, Traced } from "./operations.ts";
+import type { Operations, QuorumFacts, ReadResult, Traced } from "./operations.ts";
 
 // The operations on the past versions of keys, in a bucket that has `historySeconds`.
 
@@ -104,4 +104,9 @@ export interface HistoryOperations {
   snapshot(request: SnapshotRequest): Promise<SnapshotResult>;
   /** One step of erasing all versions that have been replaced. After the last, no read shows them. It can be repeated. */
   purge(request: PurgeRequest): Promise<PurgeResult>;
+}
+
+/** All that a node offers its front ends. */
+export interface OperationsWithHistory extends Operations {
+  readonly history: HistoryOperations;
 }

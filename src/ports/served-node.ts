@@ -15,7 +15,7 @@ import type {
   TombstoneGcView,
   UpgradeView,
 } from "./node-view.ts";
-import type { Operations } from "./operations.ts";
+import type { OperationsWithHistory } from "./history.ts";
 import type { ReportBytes } from "../core/messages/report.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { MemberUsage } from "../core/usage/usage.ts";
@@ -27,7 +27,7 @@ import type { QuorumRepairStatus } from "../core/buckets/quorum-transition.ts";
 
 /** What the HTTP layer and the process need from a node, whether it is a member or a coordinator-only node. */
 export interface ServedNode {
-  readonly operations: Operations;
+  readonly operations: OperationsWithHistory;
   /** The clock by which `operations` reads instants. */
   readonly clock: Clock;
   readonly mirrors: Mirrors;

@@ -2,13 +2,16 @@ import { END_OF_TIME, type HlcTimestamp } from "../../core/hlc.ts";
 import { markerRecord, purgeTombstone, type PurgeMarker } from "../../core/key-history/purge-marker.ts";
 import { lastWriteOf } from "../../core/key-history/replacement.ts";
 import { currentVersions } from "../../core/key-history/slice.ts";
-import { isExpired, type VersionRef } from "../../core/version/version.ts";
+import { isExpired, type Version, type VersionRef } from "../../core/version/version.ts";
 import type { HistoryScope } from "../../ports/history.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
 import { scopeBytesOf } from "./key-coverage.ts";
 import type { KeyHistory } from "./key-history.ts";
 import type { PageBuilder, ScopeKey } from "./scope-pages.ts";
 import type { OpenKey } from "./version-pages.ts";
+import { refOf } from "../../core/key-history/origin.ts";
+import { encodeRecord, type LwwRecord } from "../../core/version/lww/lww-record.ts";
+import type { KvRecord } from "../../core/version/record.ts";
 
 /** A step ends once it has erased this many versions of one key, or a little more. */
 const KEY_VERSIONS_MAX = 1_000;
@@ -23,10 +26,10 @@ interface Purged {
 /**
  * One step of a purge.
  *
- * Invariant: a purge erases no current version, and once it has passed a key, no read shows a version that had been
+ * Invariant: a purge erases no live version, and once it has passed a key, no read shows a version that had been
  * replaced before, whichever replicas were down.
  *
- * - It erases only what a quorum shows as replaced. A current version can have an entry too, if an abandoned proposal
+ * - It erases only what a quorum shows as replaced or expired. A current version can have an entry too, if an abandoned proposal
  *   replaced it on one replica. A tombstone there would destroy the entry that the version needs later.
  * - It first stores the key's marker on W replicas, which every read of the history meets. So an interrupted purge never
  *   leaves a hole that reads as an older value, and a version that only a replica that is down has stays hidden.
@@ -62,8 +65,10 @@ export class PurgeStep implements PageBuilder<Purged> {
       if (refs.length >= KEY_VERSIONS_MAX) break;
     }
     const now = this.#timestamps.reading();
-    const hasExpired = currentVersions(history.head).some((version) => isExpired(version, now));
-    if (refs.length > 0 || hasExpired) await this.#erase(history, refs, now);
+    const expired = expiredIn(history.head, now);
+    refs.push(...expired.map(refOf));
+    if (refs.length > 0) await this.#erase(history, refs, now);
+    if (history.head.mode === "lww" && expired.length > 0) await eraseValue(history, history.head);
     return { versions, rest };
   }
 
@@ -89,7 +94,8 @@ export class PurgeStep implements PageBuilder<Purged> {
   /** From the key's last write on, its history is intact, unless a value has expired since and is hidden too. */
   #markerOf({ head }: KeyHistory, now: HlcTimestamp): PurgeMarker {
     const lastWrite = lastWriteOf(head);
-    const kept = currentVersions(head).filter((version) => !isExpired(version, now));
+    const expired = expiredIn(head, now);
+    const kept = currentVersions(head).filter((version) => !expired.includes(version));
     const isIntact = kept.length === head.versions.length;
     return {
       keptFrom: Math.min(lastWrite + 1, ...kept.map(({ timestamp }) => timestamp)) as HlcTimestamp,
@@ -97,4 +103,19 @@ export class PurgeStep implements PageBuilder<Purged> {
       scopeBytes: scopeBytesOf(this.#scope),
     };
   }
+}
+
+/** A register's value expires only by a proposal, which opening its history has made if it was due. */
+function expiredIn(head: KvRecord, now: HlcTimestamp): readonly Version[] {
+  return head.mode === "strong" ? [] : currentVersions(head).filter((version) => isExpired(version, now));
+}
+
+/**
+ * An expired `lww` value would otherwise stay in its record for the span of the history. The tombstone has the value's
+ * own timestamp, so it wins over that, and loses against every later write. The scrub removes an expired sibling.
+ */
+function eraseValue({ replicas }: KeyHistory, { recent, version }: LwwRecord): Promise<void> {
+  const { key } = replicas.target;
+  const tombstone = { ...version, content: undefined, expiresAt: undefined };
+  return replicas.erase([{ key, record: encodeRecord(key, tombstone, recent) }]);
 }

@@ -92,6 +92,7 @@ export class VersionPage implements PageBuilder<KeyVersions> {
     for await (const stored of history.versions(upTo)) {
       const { replacedAt = END_OF_TIME, version } = stored;
       if (version.timestamp <= since) return;
+      if (version.origin?.isPlaceholder === true && version.timestamp > bucketFrom) continue;
       this.#coverage.checkRecorded(version);
       if (version.timestamp > bucketFrom) {
         yield stored;

@@ -19,7 +19,7 @@ const HISTORY_RELEASE = "0.13.0";
 export function withHistory(
   config: ClusterConfig,
   { before, after }: { readonly before: Bucket | undefined; readonly after: Bucket },
-  wallMs = 0,
+  wallMs: number | undefined,
 ): Bucket {
   if (after.historySeconds === undefined)
     return after.historySinceMs === undefined ? after : { ...after, historySinceMs: undefined };
@@ -27,15 +27,18 @@ export function withHistory(
     const detail = `historySeconds: a history needs the upgrade to ${HISTORY_RELEASE} to be finalised, which ends rollbacks; upgrade all members, then run 'kv upgrade finalise'`;
     throw new KvError("bucket-property-invalid", detail);
   }
-  if (before?.historySeconds === undefined) return { ...after, historySinceMs: wallMs };
-  // What was replaced before the shorter span may already be collected.
+  if (before?.historySeconds === undefined) return withoutEarlierHistory(after, wallMs);
   const isLonger = after.historySeconds > before.historySeconds;
-  return { ...after, historySinceMs: isLonger ? earliestMs(before, wallMs) : before.historySinceMs };
+  if (!isLonger) return { ...after, historySinceMs: before.historySinceMs };
+  // What was replaced before the shorter span may already be collected.
+  return withoutEarlierHistory(after, wallMs && earliestMs(before, wallMs));
 }
 
-/** For a bucket whose records have all been deleted. */
-export function withoutEarlierHistory(bucket: Bucket, wallMs = 0): Bucket {
-  return bucket.historySeconds === undefined ? bucket : { ...bucket, historySinceMs: wallMs };
+/** Has the bucket's history, if it has one, begin at this time. @throws KvError `request-invalid` */
+export function withoutEarlierHistory(bucket: Bucket, historySinceMs: number | undefined): Bucket {
+  if (bucket.historySeconds === undefined) return bucket;
+  if (historySinceMs !== undefined) return { ...bucket, historySinceMs };
+  throw new KvError("request-invalid", "the change of the bucket does not say when it was made");
 }
 
 /** The earliest moment that the bucket's history covers at this time. Both are in Unix milliseconds. */
@@ -59,7 +62,9 @@ export function limitedByHistory(
   bucket: Bucket | undefined,
 ): HlcTimestamp {
   const span = timestampOfMs(1_000 * (bucket?.historySeconds ?? 0));
-  return Math.max(NO_TIMESTAMP, watermark - span) as HlcTimestamp;
+  // What is left of an earlier history, which was turned off, need not wait.
+  const beforeStart = Math.min(watermark, timestampOfMs(bucket?.historySinceMs ?? 0) - 1);
+  return Math.max(NO_TIMESTAMP, beforeStart, watermark - span) as HlcTimestamp;
 }
 
 export function historyOff(bucket: BucketName): KvError {

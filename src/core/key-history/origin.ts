@@ -11,6 +11,7 @@ import type { Origin, Version, VersionRef } from "../version/version.ts";
 
 const FLAG_FOLLOWS_EXPIRY = 1;
 const FLAG_VALUE_DROPPED = 2;
+const FLAG_PLACEHOLDER = 4;
 const REF_BYTES = 12;
 /** The length, the flags and the length of the user's name. */
 const FIXED_BYTES = 4;
@@ -57,7 +58,8 @@ export function writeOrigin(writer: ByteWriter, origin: Origin): void {
   writer.u16(originBytes(origin) - 2);
   writer.u8(
     (origin.followsExpiry === true ? FLAG_FOLLOWS_EXPIRY : 0) |
-      (origin.isValueDropped === true ? FLAG_VALUE_DROPPED : 0),
+      (origin.isValueDropped === true ? FLAG_VALUE_DROPPED : 0) |
+      (origin.isPlaceholder === true ? FLAG_PLACEHOLDER : 0),
   );
   writer.shortText(origin.user ?? "");
   for (const { timestamp, tag } of origin.replaces) {
@@ -79,5 +81,6 @@ export function readOrigin(source: ByteReader): Origin {
     replaces,
     followsExpiry: (flags & FLAG_FOLLOWS_EXPIRY) !== 0,
     isValueDropped: (flags & FLAG_VALUE_DROPPED) !== 0,
+    isPlaceholder: (flags & FLAG_PLACEHOLDER) !== 0,
   };
 }

@@ -100,7 +100,9 @@ export function withParent(
   if (isSameRef(registerRefOf(version), replaces[0])) return next;
   const followsExpiry =
     parent !== undefined && (isExpiryTombstone(parent) || isExpired(parent, version.timestamp));
-  const origin = { user: version.origin?.user, replaces, followsExpiry };
+  const wasAbsent = parent?.content === undefined || followsExpiry;
+  const isPlaceholder = wasAbsent && version.content === undefined && version.origin === undefined;
+  const origin = { user: version.origin?.user, replaces, followsExpiry, isPlaceholder };
   return encodeRecord(key, { ...version, origin }, next.recent);
 }
 

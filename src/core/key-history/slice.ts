@@ -73,8 +73,8 @@ export function sliceOf(responses: readonly ReplicaHistory[], bounds: SliceBound
   for (const { record } of responses)
     for (const each of record === undefined ? [] : replacedVersions(record, head, now))
       add(each.version, each.replacedAt);
-  for (const ref of purged) versions.delete(refText(ref));
   for (const version of currentVersions(head)) add(version, undefined);
+  for (const ref of purged) versions.delete(refText(ref));
   const upTo = Math.min(bounds.upTo, lastWriteOf(head));
   const isInSlice = ({ timestamp }: VersionRef): boolean =>
     timestamp <= upTo && timestamp > (rest ?? NO_TIMESTAMP);

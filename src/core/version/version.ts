@@ -52,6 +52,8 @@ export interface Origin {
   readonly replaces: readonly VersionRef[];
   /** The `strong` version that it replaced had expired, perhaps so long ago that its entry is gone. */
   readonly followsExpiry?: boolean | undefined;
+  /** A `strong` tombstone that no client has asked for, as when a rejected transaction is noted on an absent key. */
+  readonly isPlaceholder?: boolean | undefined;
   /** Only in an entry: the disk had no room for its value. */
   readonly isValueDropped?: boolean | undefined;
 }

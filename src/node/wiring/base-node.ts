@@ -5,7 +5,7 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ConfigChange } from "../../core/layout/config-change.ts";
 import { isAtBaseline } from "../../core/layout/finalisation.ts";
 import type { MemberView } from "../../ports/node-view.ts";
-import type { Operations } from "../../ports/operations.ts";
+import type { OperationsWithHistory } from "../../ports/history.ts";
 import type { ClusterParts, Environment } from "./common-parts.ts";
 import type { Coordination } from "./coordination.ts";
 import type { ConfigChanges } from "../cluster/config/config-changes.ts";
@@ -61,7 +61,7 @@ export abstract class BaseNode {
     });
   }
 
-  get operations(): Operations {
+  get operations(): OperationsWithHistory {
     return this.#parts.coordination.coordinator;
   }
 

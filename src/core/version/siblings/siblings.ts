@@ -112,26 +112,27 @@ export function supersede(
     return siblingsRecord(key, { entries, prunedUpTo, recent: mergedRecent, retried });
   };
   const isDelete = version.content === undefined;
-  if (isDelete && leavesValues && version.origin === undefined) return recordOf(known);
+  const removed = version.origin && removedSiblings(stored, known);
+  // Each tombstone that stays for a history takes the place of a value, so repeated deletes do not grow the record.
+  const isRecorded = removed?.some((sibling) => !sibling.isDeadAt(clock)) === true;
+  if (isDelete && leavesValues && !isRecorded) return recordOf(known);
   const entry: ActorEntry = {
     actor: version.actor,
     discarded: writerEntry?.discarded ?? NO_TIMESTAMP,
-    siblings: [...(writerEntry?.siblings ?? []), Sibling.of(naming(version, stored, known))],
+    siblings: [...(writerEntry?.siblings ?? []), Sibling.of(removed ? naming(version, removed) : version)],
   };
   return recordOf([...known.filter((other) => other !== writerEntry), entry]);
 }
 
-/** In a bucket with a history, a version names those that its write removes. */
-function naming(
-  version: Version,
-  before: readonly ActorEntry[],
-  after: readonly ActorEntry[],
-): Version {
-  if (version.origin === undefined) return version;
+function removedSiblings(before: readonly ActorEntry[], after: readonly ActorEntry[]): readonly Sibling[] {
   const kept = new Set(after.flatMap(({ siblings }) => siblings));
-  const removed = before.flatMap(({ siblings }) => siblings).filter((each) => !kept.has(each));
+  return before.flatMap(({ siblings }) => siblings).filter((each) => !kept.has(each));
+}
+
+/** In a bucket with a history, a version names those that its write removes. */
+function naming(version: Version, removed: readonly Sibling[]): Version {
   const replaces = removed.slice(0, REPLACED_MAX).map((each) => refOf(each.version));
-  return { ...version, origin: { ...version.origin, replaces } };
+  return { ...version, origin: { user: version.origin?.user, replaces } };
 }
 
 /** The values that would remain as siblings of a write with this context, at this clock reading. */

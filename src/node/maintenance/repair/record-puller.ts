@@ -187,10 +187,9 @@ function relationOf(entry: TreeEntry, stored: StoredMetadata | undefined): Relat
   // this node has already collected it.
   if (record === undefined || hash === NO_HASH) return entry.isCollectable ? "covered" : "newer";
   if (entry.changedAt > changedAt(record)) return "newer";
-  // An older `siblings` record may still have a concurrent version.
-  return entry.changedAt < changedAt(record) && record.mode !== "siblings"
-    ? "covered"
-    : "different";
+  // An older `siblings` record may still have a concurrent version, and a purge's tombstone wins over a later entry.
+  const mayWinIfOlder = record.mode === "siblings" || isHistoryKey(entry.key);
+  return entry.changedAt < changedAt(record) && !mayWinIfOlder ? "covered" : "different";
 }
 
 function* groupsOf(differences: readonly Difference[]): Iterable<readonly Difference[]> {

@@ -419,9 +419,10 @@ export class Scrub extends Worker {
     if (isMissingSomewhere && !isCollectable(first, watermark)) return "different";
     // All copies are equal. What remains is whether an expired value needs a repair, or garbage collection removes it.
     if (first.mode === "strong" && tombstoneGc.collectsRegisters) return "alike";
-    // Garbage collection is about to delete the record, values and all, unless a change feed makes it keep the record.
-    const hasChangeFeed = clusterConfig().buckets.get(bucket)?.changesSince !== undefined;
-    if (first.mode === "siblings" && !hasChangeFeed && isCollectable(first, watermark))
+    // Garbage collection is about to delete the record, values and all, unless a change feed or a history keeps it.
+    const { changesSince, historySeconds } = clusterConfig().buckets.get(bucket) ?? {};
+    const keepsRecord = (changesSince ?? historySeconds) !== undefined;
+    if (first.mode === "siblings" && !keepsRecord && isCollectable(first, watermark))
       return "alike";
     return storesExpiredValue(first, clusterWatermark) ? "expired" : "alike";
   }

@@ -25,11 +25,6 @@ export class BatchBudget {
     this.#telemetry = telemetry;
   }
 
-  /** Whether a record of this size would be accepted after `aheadBytes` of others. */
-  hasRoomFor(bytes: number, aheadBytes: number): boolean {
-    return bytes <= SMALL_BYTES_MAX || this.spentBytes + aheadBytes + bytes <= this.#bytesMax;
-  }
-
   /**
    * Charges a key for its largest write. If that does not fit, its large writes are refused, and are removed from
    * the commit's `writers`.

@@ -14,6 +14,8 @@ import {
 
 const READ_FAILED: Failure = { kind: "unknown", reason: "storage-error" };
 
+type Budget = Pick<BatchBudget, "charge">;
+
 interface BatchMergerModules {
   readonly cache: RecordCache;
   readonly stored: StoredRecords;
@@ -38,7 +40,7 @@ export class BatchMerger {
   }
 
   /** @returns the merged commits. Unreadable and over-budget keys are omitted, and their writers get a failure. */
-  async merge(commits: readonly KeyCommit[], budget: BatchBudget): Promise<readonly KeyCommit[]> {
+  async merge(commits: readonly KeyCommit[], budget: Budget): Promise<readonly KeyCommit[]> {
     const { cache, stored, watermark } = this.#modules;
     const merged: KeyCommit[] = [];
     const uncached: KeyCommit[] = [];
@@ -73,7 +75,7 @@ export class BatchMerger {
   #mergeWith(
     commits: readonly KeyCommit[],
     storedRecords: readonly StoredMetadata[],
-    budget?: BatchBudget,
+    budget?: Budget,
   ): readonly KeyCommit[] {
     const merged: KeyCommit[] = [];
     let at = 0;

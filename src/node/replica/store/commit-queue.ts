@@ -58,7 +58,7 @@ import type { MirrorConfig } from "../../../core/mirror/mirror.ts";
 import type { WriteHistory } from "./history/write-history.ts";
 import type { Backlog } from "../../../core/limits/batch-limits.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
-import { entryWritesOf } from "./key-history/entry-writes.ts";
+import { BatchEntries } from "./key-history/batch-entries.ts";
 
 type WaitingPut = MetadataWrite & {
   /** Set if the writes are a copied range: the records in it. None of their keys was stored before. */
@@ -534,8 +534,13 @@ export class CommitQueue {
     const modules = this.#modules;
     const arrived = writers.filter(({ key }) => isHistoryKey(key));
     const ofKeys = arrived.length === 0 ? writers : writers.filter(({ key }) => !isHistoryKey(key));
-    const commits = await this.#merger.merge(KeyCommit.group(ofKeys, modules), budget);
-    const entries = entryWritesOf(commits, budget, modules.telemetry).concat(arrived);
+    const history = new BatchEntries(budget, this.#options.commitBatchBytesMax, modules);
+    const commits = await this.#merger.merge(KeyCommit.group(ofKeys, modules), history);
+    for (const write of history.deferred) {
+      if (this.#isAdmitted(write)) this.#waitingWrites.push(write);
+      else respondTo(write, NO_BUCKET);
+    }
+    const entries = history.writesFor(commits).concat(arrived);
     if (entries.length === 0) return commits;
     return commits.concat(await this.#merger.merge(KeyCommit.group(entries, modules), budget));
   }

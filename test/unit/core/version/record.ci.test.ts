@@ -347,7 +347,7 @@ describe("corruption detection", () => {
     const head = fc.tuple(
       fc.constantFrom(1, 1, 1, 2, 2, 2, 3),
       fc.constantFrom(1, 1, 1, 1, 1, 1, 200),
-      fc.nat(16),
+      fc.nat(16).map((flags) => (flags === 16 ? 128 : flags)),
       fc.constantFrom(0, 0, 0, 0x1f, 0x1f, 0x20),
       bytes({ minLength: 18, maxLength: 18 }),
     );
