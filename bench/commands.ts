@@ -217,6 +217,11 @@ export const COMMANDS: readonly BenchCommand[] = [
     options: ["--seconds 10", "--clients 64"],
   },
   {
+    name: "history",
+    summary: "CPU time of an overwrite with and without a history; paging a key with many versions",
+    options: ["--mode lww", "--rounds 5", "--versions 100000"],
+  },
+  {
     name: "checkouts",
     summary: "transactions on one stock key, compared with the previous release",
     options: ["--seconds 5", "--rounds 5", "--clients 32"],

@@ -116,6 +116,7 @@ function expiredIn(head: KvRecord, now: HlcTimestamp): readonly Version[] {
  */
 function eraseValue({ replicas }: KeyHistory, { recent, version }: LwwRecord): Promise<void> {
   const { key } = replicas.target;
-  const tombstone = { ...version, content: undefined, expiresAt: undefined };
+  // It keeps the expiry, so that a read at a moment does not take it for a delete at that timestamp.
+  const tombstone = { ...version, content: undefined };
   return replicas.erase([{ key, record: encodeRecord(key, tombstone, recent) }]);
 }
