@@ -48,6 +48,8 @@ export interface KeyVersion {
   readonly user: string | undefined;
   /** The size of its value, even if that was not requested. */
   readonly valueBytes: number;
+  /** A full disk has recorded it without its value, so `content.value` is empty and `valueBytes` 0. */
+  readonly isValueDropped?: boolean | undefined;
   /** No version has replaced it. It may be a delete, or have expired. Several siblings can be current. */
   readonly isCurrent: boolean;
 }

@@ -106,11 +106,12 @@ export class Histories implements HistoryOperations {
         new Coverage(current, { scope, moment }, modules.clock.wallMs());
       const coverage = coverageOf(properties);
       const open: OpenKey = (key, settledUpTo) =>
-        KeyHistory.open({ target: targetOf(config, { bucket, key }), opContext, settledUpTo }, modules);
-      const builder = builderOf(open, coverage);
+        KeyHistory.open({ target: targetOf(config, { bucket, key }), opContext, settledUpTo, readsAllReplicas: builder.readsAllReplicas }, modules);
+      const builder: Builder = builderOf(open, coverage);
       const cursor = parseCursor(request.cursor, prefix);
       const plan = { bucket, properties, layout, scope, cursor, opContext };
       const { next, work } = await buildPage(plan, builder, modules);
+      await builder.finish?.();
       // The history may have been shortened or turned off during the read, and entries collected.
       const { earliestMs } = coverageOf(route(modules.clusterConfig()).properties);
       const needed = logQuorumSize(layout.replicaSet(0, properties));

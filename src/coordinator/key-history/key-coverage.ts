@@ -7,8 +7,11 @@ import type { Version } from "../../core/version/version.ts";
 import type { HistoryScope } from "../../ports/history.ts";
 import type { KeyHistory } from "./key-history.ts";
 
-/** A change of the cluster configuration is in effect on every node within 10 s. The rest allows for clock offsets. */
-const SWITCH_MS = 15_000;
+/**
+ * A change of the cluster configuration is decided within 20 s of its request, and in effect on every node 10 s later.
+ * The rest allows for requests in flight and for clock offsets.
+ */
+const SWITCH_MS = 45_000;
 
 /** A key counts as longer than any prefix. */
 export function scopeBytesOf({ prefix }: HistoryScope): number {

@@ -18,10 +18,8 @@ import { isExpired, type Version } from "../../core/version/version.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Operations } from "../../ports/operations.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
-import type { OperationContext } from "../engine/operation-context.ts";
 import type { QueryModules } from "../listing/query-groups.ts";
-import type { Target } from "../target.ts";
-import { KeyReplicas } from "./key-replicas.ts";
+import { KeyReplicas, type ReplicasPlan } from "./key-replicas.ts";
 
 /** Most keys have few versions, so the first slice is small, and each further one is larger. */
 const FIRST_ENTRIES = 16;
@@ -34,9 +32,7 @@ export interface KeyHistoryModules extends QueryModules, Pick<Operations, "read"
   readonly timestamps: Timestamps;
 }
 
-export interface KeyPlan {
-  readonly target: Target;
-  readonly opContext: OperationContext;
+export interface KeyPlan extends ReplicasPlan {
   /** Waits for the transactions that may still write a version up to this timestamp. */
   readonly settledUpTo?: HlcTimestamp | undefined;
 }
@@ -68,8 +64,8 @@ export class KeyHistory {
    * @throws KvError as a read does
    */
   static async open(plan: KeyPlan, modules: KeyHistoryModules): Promise<KeyHistory | undefined> {
-    const { opContext, target } = plan;
-    const replicas = new KeyReplicas(target, opContext, modules);
+    const { target } = plan;
+    const replicas = new KeyReplicas(plan, modules);
     const addresses = new EntryAddresses(target.key);
     const readFirst = (): Promise<readonly ReplicaHistory[]> =>
       replicas.read(addresses.upTo(END_OF_TIME), FIRST_ENTRIES);

@@ -20,18 +20,26 @@ interface Query<T> {
   readonly needed: number;
   /** How many replicas are asked at once. */
   readonly first: number;
+  /** These must respond too, even if with a failure. */
+  readonly awaited?: readonly NodeId[];
   readonly send: Send<T>;
+}
+
+export interface ReplicasPlan {
+  readonly target: Target;
+  readonly opContext: OperationContext;
+  readonly readsAllReplicas?: boolean | undefined;
 }
 
 /** The requests of a history to the replicas of one key. They are those of reads, listings and repairs. */
 export class KeyReplicas {
   readonly target: Target;
-  readonly #opContext: OperationContext;
+  readonly #plan: ReplicasPlan;
   readonly #modules: QueryModules;
 
-  constructor(target: Target, opContext: OperationContext, modules: QueryModules) {
-    this.target = target;
-    this.#opContext = opContext;
+  constructor(plan: ReplicasPlan, modules: QueryModules) {
+    this.target = plan.target;
+    this.#plan = plan;
     this.#modules = modules;
   }
 
@@ -63,7 +71,10 @@ export class KeyReplicas {
       );
     };
     const needed = logsNeeded(replicas);
-    return this.#ask({ replicas: replicas.list, needed, first: needed, send });
+    const { list } = replicas;
+    if (this.#plan.readsAllReplicas !== true) return this.#ask({ replicas: list, needed, first: needed, send });
+    const awaited = list.filter((node) => this.#modules.replicas.isPrompt(node));
+    return this.#ask({ replicas: list, needed, first: list.length, awaited, send });
   }
 
   /** The record at this address on any of the holders. @throws KvError `read-unavailable`, `read-timeout` */
@@ -103,10 +114,11 @@ export class KeyReplicas {
     });
   }
 
-  async #ask<T>({ first, needed, replicas, send }: Query<T>): Promise<readonly T[]> {
+  async #ask<T>({ awaited, first, needed, replicas, send }: Query<T>): Promise<readonly T[]> {
     const { engine, hedging } = this.#modules;
     const tally = new Tally({ replicas, needed });
     const values: T[] = [];
+    const outstanding = new Set(awaited);
     const phase: Phase<undefined, T> = {
       name: "list",
       send: (to, _, onResponse) => send(to, onResponse),
@@ -114,11 +126,12 @@ export class KeyReplicas {
     const quorum = {
       add: (node: NodeId, response: ReplicaResponse<T>): void => {
         tally.add(node, response.kind);
+        outstanding.delete(node);
         if (response.kind === "ok") values.push(response.value);
       },
-      verdict: () => tally.verdict(),
+      verdict: () => (outstanding.size > 0 ? "pending" : tally.verdict()),
     };
-    const shared = { item: undefined, sharedKey: undefined, opContext: this.#opContext, hedging };
+    const shared = { item: undefined, sharedKey: undefined, opContext: this.#plan.opContext, hedging };
     const round = new Round({ ...shared, phase, replicas, first, quorum });
     const end = await engine.run(round);
     // A copy, because a slow replica may still respond.

@@ -18,11 +18,6 @@ const KEY_VERSIONS_MAX = 1_000;
 /** Keeps the keys that are purged together well below the limit of a replica's commit queue. */
 const WRITES_AT_ONCE = 128;
 
-interface Purged {
-  readonly versions: number;
-  readonly rest: HlcTimestamp | undefined;
-}
-
 /**
  * One step of a purge.
  *
@@ -32,14 +27,17 @@ interface Purged {
  * - It erases only what a quorum shows as replaced or expired. A current version can have an entry too, if an abandoned proposal
  *   replaced it on one replica. A tombstone there would destroy the entry that the version needs later.
  * - It first stores the key's marker on W replicas, which every read of the history meets. So an interrupted purge never
- *   leaves a hole that reads as an older value, and a version that only a replica that is down has stays hidden.
+ *   leaves a hole that reads as an older value, and a version that only a replica that is down has stays hidden, unless
+ *   it is newer than a current version.
  * - It then stores a tombstone over each entry, and over the entry that a lagging replica has yet to derive from its
  *   record. The tombstone wins every merge, so a replica that returns with the value loses it.
  * - Marker and tombstones are collected like a deleted key: only after all replicas have them, and after
  *   `historySeconds`, when the history no longer covers the moments before the purge.
  */
-export class PurgeStep implements PageBuilder<Purged> {
+export class PurgeStep implements PageBuilder<HlcTimestamp | undefined> {
   readonly keysWanted = 250;
+  /** An entry that only one replica has must get its tombstone too, before anti-entropy spreads it. */
+  readonly readsAllReplicas = true;
   versions = 0;
   readonly #scope: HistoryScope;
   readonly #open: OpenKey;
@@ -51,14 +49,15 @@ export class PurgeStep implements PageBuilder<Purged> {
     this.#timestamps = timestamps;
   }
 
-  async visit({ key, upTo = END_OF_TIME }: ScopeKey): Promise<Purged> {
+  /** @returns the timestamp up to which the key has versions left */
+  async visit({ key, upTo = END_OF_TIME }: ScopeKey): Promise<HlcTimestamp | undefined> {
     const history = await this.#open(key);
-    if (history === undefined) return { versions: 0, rest: undefined };
+    if (history === undefined) return undefined;
     const refs: VersionRef[] = [];
-    let [versions, rest] = [0, undefined as HlcTimestamp | undefined];
+    let rest: HlcTimestamp | undefined;
     for await (const slice of history.slices(upTo)) {
       const replaced = slice.versions.filter(({ replacedAt }) => replacedAt !== undefined);
-      versions += replaced.length;
+      this.versions += replaced.length;
       // An interrupted purge may have left a tombstone on too few replicas.
       refs.push(...replaced.map(({ ref }) => ref), ...slice.purged);
       rest = slice.rest;
@@ -67,13 +66,12 @@ export class PurgeStep implements PageBuilder<Purged> {
     const now = this.#timestamps.reading();
     const expired = expiredIn(history.head, now);
     refs.push(...expired.map(refOf));
-    if (refs.length > 0) await this.#erase(history, refs, now);
+    await this.#erase(history, refs, now);
     if (history.head.mode === "lww" && expired.length > 0) await eraseValue(history, history.head);
-    return { versions, rest };
+    return rest;
   }
 
-  add({ rest, versions }: Purged): "more" | HlcTimestamp {
-    this.versions += versions;
+  add(rest: HlcTimestamp | undefined): "more" | HlcTimestamp {
     return rest ?? "more";
   }
 
@@ -92,15 +90,17 @@ export class PurgeStep implements PageBuilder<Purged> {
   }
 
   /** From the key's last write on, its history is intact, unless a value has expired since and is hidden too. */
-  #markerOf({ head }: KeyHistory, now: HlcTimestamp): PurgeMarker {
+  #markerOf({ head, marker }: KeyHistory, now: HlcTimestamp): PurgeMarker {
     const lastWrite = lastWriteOf(head);
     const expired = expiredIn(head, now);
     const kept = currentVersions(head).filter((version) => !expired.includes(version));
     const isIntact = kept.length === head.versions.length;
+    const keptFrom = Math.min(lastWrite + 1, ...kept.map(({ timestamp }) => timestamp));
+    // It replaces the marker of an earlier purge, and must not hide less.
     return {
-      keptFrom: Math.min(lastWrite + 1, ...kept.map(({ timestamp }) => timestamp)) as HlcTimestamp,
-      coveredFrom: isIntact || lastWrite > now ? lastWrite : now,
-      scopeBytes: scopeBytesOf(this.#scope),
+      keptFrom: Math.max(keptFrom, marker?.keptFrom ?? 0) as HlcTimestamp,
+      coveredFrom: Math.max(lastWrite, isIntact ? 0 : now, marker?.coveredFrom ?? 0) as HlcTimestamp,
+      scopeBytes: Math.min(scopeBytesOf(this.#scope), marker?.scopeBytes ?? Infinity),
     };
   }
 }

@@ -57,6 +57,10 @@ export interface PageBuilder<T> {
    * @returns `more` to go on, `full` to end the page after this key, or the timestamp up to which it has versions left
    */
   add(result: T): "more" | "full" | HlcTimestamp;
+  /** Called once the page has ended. */
+  finish?(): Promise<void>;
+  /** Waits for every replica that is likely to respond, and not only for a quorum. */
+  readonly readsAllReplicas?: boolean;
 }
 
 export interface PageEnd {

@@ -17,20 +17,25 @@ const VALUES_AT_ONCE = 32;
 
 export type OpenKey = (key: Key, settledUpTo?: HlcTimestamp) => Promise<KeyHistory | undefined>;
 
+type Chosen = KeyVersion | (() => Promise<KeyVersion | undefined>);
+
 interface KeyVersions {
-  readonly versions: readonly KeyVersion[];
+  readonly key: Key;
+  readonly history: KeyHistory;
+  readonly found: readonly StoredVersion[];
   /** The key has further versions, up to this timestamp. */
   readonly rest: HlcTimestamp | undefined;
 }
 
 /** One page of the versions of a scope. */
-export class VersionPage implements PageBuilder<KeyVersions> {
+export class VersionPage implements PageBuilder<KeyVersions | undefined> {
   readonly versions: KeyVersion[] = [];
   readonly keysWanted: number;
   readonly isWanted: ((record: KvRecord) => boolean) | undefined;
   readonly #request: VersionsRequest;
   readonly #coverage: Coverage;
   readonly #open: OpenKey;
+  readonly #chosen: Chosen[] = [];
   #bytes = 0;
 
   constructor(request: VersionsRequest, coverage: Coverage, open: OpenKey) {
@@ -47,15 +52,15 @@ export class VersionPage implements PageBuilder<KeyVersions> {
             lastWriteOf(record) > since || (record.mode === "strong" && record.intents.length > 0);
   }
 
-  async visit({ key, upTo = END_OF_TIME }: ScopeKey): Promise<KeyVersions> {
+  async visit({ key, upTo = END_OF_TIME }: ScopeKey): Promise<KeyVersions | undefined> {
     const history = await this.#open(key);
-    if (history === undefined) return { versions: [], rest: undefined };
+    if (history === undefined) return undefined;
     this.#coverage.checkPurge(history);
     const found: StoredVersion[] = [];
     let bytes = this.#bytes;
     let rest: HlcTimestamp | undefined;
     for await (const stored of this.#selected(history, upTo)) {
-      const isFull = this.#isFull(this.versions.length + found.length, bytes);
+      const isFull = this.#isFull(this.#chosen.length + found.length, bytes);
       if (isFull && stored.ref.timestamp !== found.at(-1)?.ref.timestamp) {
         rest = stored.ref.timestamp;
         break;
@@ -64,25 +69,30 @@ export class VersionPage implements PageBuilder<KeyVersions> {
       bytes += this.#sizeOf(key, stored.valueBytes);
     }
     this.#coverage.checkGap(history);
-    const versions: KeyVersion[] = [];
-    for (let at = 0; at < found.length; at += VALUES_AT_ONCE) {
-      const some = found.slice(at, at + VALUES_AT_ONCE);
-      const read = await Promise.all(some.map((stored) => this.#resultOf(key, stored, history)));
-      versions.push(...read.filter((each) => each !== undefined));
-    }
-    return { versions, rest };
+    return { key, history, found, rest };
   }
 
-  add({ rest, versions }: KeyVersions): "more" | "full" | HlcTimestamp {
+  add(visited: KeyVersions | undefined): "more" | "full" | HlcTimestamp {
+    if (visited === undefined) return "more";
+    const { found, history, key, rest } = visited;
     // Other keys may have filled the page since this one was visited.
-    for (const [at, each] of versions.entries()) {
-      const { timestamp } = each.version;
-      const isTie = timestamp === versions[at - 1]?.version.timestamp;
-      if (!isTie && this.#isFull(this.versions.length, this.#bytes)) return timestamp;
-      this.versions.push(each);
-      this.#bytes += this.#sizeOf(each.key, each.valueBytes);
+    for (const [at, stored] of found.entries()) {
+      const { timestamp } = stored.ref;
+      const isTie = timestamp === found[at - 1]?.ref.timestamp;
+      if (!isTie && this.#isFull(this.#chosen.length, this.#bytes)) return timestamp;
+      this.#chosen.push(this.#readerOf(key, stored, history));
+      this.#bytes += this.#sizeOf(key, stored.valueBytes);
     }
-    return rest ?? (this.#isFull(this.versions.length, this.#bytes) ? "full" : "more");
+    return rest ?? (this.#isFull(this.#chosen.length, this.#bytes) ? "full" : "more");
+  }
+
+  /** Reads the values, only now that it is known which fit. A version that has just been purged is left out. */
+  async finish(): Promise<void> {
+    for (let at = 0; at < this.#chosen.length; at += VALUES_AT_ONCE) {
+      const some = this.#chosen.slice(at, at + VALUES_AT_ONCE);
+      const read = await Promise.all(some.map(async (each) => (typeof each === "function" ? each() : each)));
+      this.versions.push(...read.filter((each) => each !== undefined));
+    }
   }
 
   /** Those after `since`, or else those that were visible at some covered moment. */
@@ -104,17 +114,17 @@ export class VersionPage implements PageBuilder<KeyVersions> {
     }
   }
 
-  async #resultOf(key: Key, stored: StoredVersion, history: KeyHistory): Promise<KeyVersion | undefined> {
+  /** The version, or how to read it. Without values, nothing retains the key's records. */
+  #readerOf(key: Key, stored: StoredVersion, history: KeyHistory): Chosen {
     const { replacedAt, valueBytes } = stored;
-    // A version whose value was dropped is left out, so that nobody takes it for an empty one.
-    const isDropped = stored.version.origin?.isValueDropped === true;
-    if (isDropped) this.#coverage.check(replacedAt, "a value was dropped from a full disk");
-    const version = this.#request.withValues
-      ? await history.withValue(stored)
-      : withoutValue(stored.version);
-    if (version === undefined || isDropped) return undefined;
-    const isCurrent = replacedAt === undefined;
-    return { key, version, user: version.origin?.user, valueBytes, isCurrent };
+    const { user, isValueDropped } = stored.version.origin ?? {};
+    const facts = { key, user, valueBytes, isValueDropped, isCurrent: replacedAt === undefined };
+    if (!this.#request.withValues || isValueDropped === true)
+      return { ...facts, version: withoutValue(stored.version) };
+    return async () => {
+      const version = await history.withValue(stored);
+      return version && { ...facts, version };
+    };
   }
 
   #sizeOf(key: Key, valueBytes: number): number {

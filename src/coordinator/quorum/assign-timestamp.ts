@@ -173,7 +173,8 @@ export function versionOf(
   const { timestamp, actor } = assigned;
   const expiresAt = expiryOf(plan, assigned);
   const origin = originOf(plan.write);
-  const version = { timestamp, actor, writeId: identity.writeId, content, expiresAt, origin };
+  const plain = { timestamp, actor, writeId: identity.writeId, content, expiresAt };
+  const version = origin === undefined ? plain : { ...plain, origin };
   if (expiresAt === undefined || leasing === undefined) return version;
   // An inferred lease ends by its own timer alone, so keys with one expiry would not end together.
   const kind = leasing === "inferred" && expiresBy !== undefined ? "plain" : leasing;

@@ -6,7 +6,7 @@ import type { StoredVersion } from "./slice.ts";
 
 interface Parent {
   readonly ref: VersionRef;
-  /** The timestamp of the version that names it; undefined if its absence is no gap. */
+  /** The timestamp of the version that names it; undefined if it has expired. */
   readonly namedAt: HlcTimestamp | undefined;
 }
 
@@ -49,9 +49,11 @@ export class Lineage {
   /** Notes that all versions above this timestamp have been shown. */
   pass(timestamp: HlcTimestamp = NO_TIMESTAMP): void {
     for (const { ref, namedAt } of this.#parents) {
-      if (ref.timestamp <= timestamp || namedAt === undefined) continue;
-      this.gapUntil ??= namedAt;
-      this.#isAnchored = false;
+      if (ref.timestamp <= timestamp) continue;
+      // An expired value may be collected, and then no covered moment precedes it. If one does, the tombstone was not an
+      // expiry's, but that of a delete which passed only nodes that did not know of the history yet.
+      this.gapUntil ??= namedAt ?? ((ref.timestamp + 1) as HlcTimestamp);
+      if (namedAt !== undefined) this.#isAnchored = false;
     }
     this.#parents = this.#parents.filter(({ ref }) => ref.timestamp <= timestamp);
   }

@@ -111,10 +111,10 @@ export function lastWriteOf(record: KvRecord): HlcTimestamp {
   return record.mode === "siblings" ? record.lastWriteAt : record.timestamp;
 }
 
-/** Whether a version of the record was written to a bucket with a history. It decodes none. */
-export function hasOrigin(record: KvRecord): boolean {
+/** Whether a version of the record, from this timestamp on, was written to a bucket with a history. It decodes none. */
+export function hasOrigin(record: KvRecord, from = 0): boolean {
   if (record.mode === "siblings")
-    return record.entries.some(({ siblings }) => siblings.some((each) => each.hasOrigin));
+    return record.entries.some(({ siblings }) => siblings.some((each) => each.hasOrigin && each.timestamp >= from));
   return (record.mode === "lww" ? record : record.registerValue)?.hasOrigin === true;
 }
 

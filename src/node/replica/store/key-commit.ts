@@ -195,7 +195,7 @@ export class KeyCommit {
     const { key, merged } = this;
     if (loser === undefined || merged === undefined || loser === merged || this.isOfHistory) return;
     const bucket = this.#modules.clusterConfig?.().buckets?.get(bucketOfRecordKey(key));
-    if (bucket?.historySeconds === undefined && !hasOrigin(merged)) return;
+    if (bucket?.historySeconds === undefined && !hasOrigin(merged, merged.timestamp)) return;
     for (const each of replacedVersions(loser, merged, fence)) (this.replaced ??= []).push(each);
   }
 

@@ -100,12 +100,12 @@ describe.each(MODES)("in a %s bucket", (mode) => {
   test("a version survives the loss of the only disk with its entry (N=3 W=2)", async () => {
     const cluster = await open({ mode });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    n3.kill();
+    cluster.cut([n3], [n1, n2]);
     await write(cluster, "k", ["old"]);
     const at = await moment(cluster);
     n1.kill();
-    await cluster.run(n3.start());
-    await cluster.time.runUntil(() => n2.isConnectedTo(n3) && n3.isInSync && n2.node?.canCoordinate === true);
+    cluster.heal([n3], [n1, n2]);
+    await cluster.time.runUntil(() => n2.isConnectedTo(n3) && n3.isConnectedTo(n2));
     await write(cluster, "k", Array.from({ length: 20 }, (_, i) => `new ${i}`));
     n2.kill();
     n2.disk = new SimulatedDisk();
@@ -180,6 +180,8 @@ describe.each(MODES)("in a %s bucket", (mode) => {
     for (const key of ["large", "small"]) await write(cluster, key, [undefined]);
     expect(await cluster.run(snapshotOf(node, "small", at))).toEqual({ small: "v" });
     expect((await cluster.errorOf(snapshotOf(node, "large", at))).message).toContain("full disk");
+    const versions = await cluster.run(versionsOf(node, "large"));
+    expect(versions.map(({ isValueDropped }) => isValueDropped === true)).toEqual([false, true]);
     expect(await cluster.run(purge(node, "*"))).toBe(2);
   });
 
@@ -189,6 +191,7 @@ describe.each(MODES)("in a %s bucket", (mode) => {
     await write(sites.a, "k", ["one", "two"], { user: "some-author" });
     await sites.mirror();
     await sites.b.run(setHistory(sites.b.node(1), 60));
+    await moment(sites.b);
     await write(sites.a, "k", ["three"], { user: "some-author" });
     await sites.caughtUp("b");
     expect(await textsOf(sites.b, "*")).toEqual(["three", "two"]);
@@ -271,11 +274,13 @@ test("a longer span does not cover what the shorter one has dropped, and a coord
 test("a strong key with many versions is paged, read at any moment, and purged", async () => {
   const cluster = await open({ mode: "strong" }, {}, 1);
   const node = cluster.node(1);
+  // Just after the history is turned on, a read at a moment does not skip to it.
+  await cluster.time.advance(46_000);
   const timestamps = [];
   for (let i = 0; i < 1_200; i++) timestamps.push((await cluster.run(node.put("k", `${i}`))).version.timestamp);
   const versions = await cluster.run(versionsOf(node, "k", { limit: 250, withValues: false }));
   expect(versions.map(({ version }) => version.timestamp)).toEqual(timestamps.toReversed());
-  await cluster.time.advance(20_000);
+  await cluster.time.advance(1_000);
   for (const [i, at] of timestamps.entries())
     if (i % 299 === 0) expect(await cluster.run(snapshotOf(node, "k", at))).toEqual({ k: `${i}` });
   expect(await cluster.run(purge(node, "k"))).toBe(1_199);

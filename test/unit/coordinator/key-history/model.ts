@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { MODES, type Mode } from "../../../../src/core/buckets/bucket.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../src/core/errors.ts";
-import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
+import { timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseWriteId, type WriteId } from "../../../../src/core/ids.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
 import type { VersionIdentity } from "../../../../src/core/version/version.ts";
@@ -92,7 +92,8 @@ class Run {
     if (fault === "wipe") await this.#wipe(victim);
     if (fault === "rebalance") await this.#rebalance(victim);
     const operations = this.#pick([2, 5, 16]);
-    await cluster.run(Promise.all(Array.from({ length: CLIENTS }, () => this.#client(operations))));
+    const clients = Array.from({ length: CLIENTS }, () => this.#client(operations));
+    await cluster.run(Promise.all([...clients, this.#observer(operations)]));
     cluster.deliveryPolicy = () => [1];
     await cluster.time.advance(40);
     if (fault === "rebalance") await cluster.untilRebalanced();
@@ -136,6 +137,23 @@ class Run {
       if (GROUP.includes(key)) await this.#transaction();
       else if (key === COUNTER) await this.#increment();
       else await this.#update(key, this.#below(3) === 0 ? undefined : await this.#read(key));
+    }
+  }
+
+  /** Reads the history while the others write, and the fault lasts. */
+  async #observer(operations: number): Promise<void> {
+    const { time } = this.#cluster;
+    for (let done = 0; done < operations / 2; done++) {
+      const key = this.#pick(["a", ...this.#keys]);
+      const seen = [...this.#seen.keys()].filter((id) => id.startsWith(`${key} `));
+      const at = timestampOfMs(time.wallMs() - 1);
+      const versions = await this.#try((node) => versionsOf(node, key, { withValues: false }));
+      const ids = versions instanceof KvError ? seen : versions.map(idOfListed);
+      for (const id of seen) assert.ok(ids.includes(id), `${id} was read, so it is in the history meanwhile`);
+      if (this.#mode !== "strong") continue;
+      // A page for each key, so that a transaction can commit between them.
+      const group = await this.#try((node) => snapshotOf(node, "t/*", at, 1));
+      if (!(group instanceof KvError)) checkWhole(group, at);
     }
   }
 
@@ -245,7 +263,7 @@ class Run {
     if (ofGroup.length === 0) return;
     const at = (this.#pick(ofGroup).version.timestamp - this.#below(2)) as HlcTimestamp;
     const snapshot = await this.#persistently(() => snapshotOf(this.#node(), "t/*", at));
-    assert.equal(new Set(GROUP.map((key) => snapshot[key])).size, 1, `a whole transaction at ${at}`);
+    checkWhole(snapshot, at);
   }
 
   #checkVersions(versions: readonly KeyVersion[]): void {
@@ -267,7 +285,7 @@ class Run {
     const { promise, reject, resolve } = Promise.withResolvers<T | KvError>();
     this.#cluster.time.after(2 * TIMEOUT_MS, () => resolve(new KvError("write-unknown", "no response")));
     request(this.#node()).then(resolve, (error: unknown) =>
-      error instanceof KvError && error.code !== "internal" ? resolve(error) : reject(error),
+      error instanceof KvError && !/^(internal|history)/.test(error.code) ? resolve(error) : reject(error),
     );
     return promise;
   }
@@ -295,6 +313,10 @@ class Run {
   #pick<T>(items: readonly T[]): T {
     return items[this.#below(items.length)] as T;
   }
+}
+
+function checkWhole(snapshot: Record<string, string>, at: HlcTimestamp): void {
+  assert.equal(new Set(GROUP.map((key) => snapshot[key])).size, 1, `a whole transaction at ${at}`);
 }
 
 function idOf(key: string, { timestamp, writeId }: VersionIdentity): string {
