@@ -28,7 +28,10 @@ await using cluster = await startCluster({ nodes: NODES, execArgv: KV_FLAGS });
 const pids = Object.values(cluster.nodes).map(({ pid }) => pid);
 const [url = ""] = cluster.urls;
 const pool = new Pool(url, { connections: CLIENTS });
-const properties = { mode: values.mode, ...(values.mode === "siblings" && { blindWrites: "overwrite" }) };
+const properties = {
+  mode: values.mode,
+  ...(values.mode === "siblings" && { blindWrites: "overwrite" }),
+};
 await createBucket(url, "plain", properties);
 await createBucket(url, "history", { ...properties, historySeconds: 86_400 });
 
@@ -40,7 +43,11 @@ async function request(method: "GET" | "PUT", path: string, body?: Uint8Array): 
 }
 
 /** @returns the CPU time of all nodes per put, in microseconds */
-async function overwrite(pathOf: (i: number) => string, puts: number, valueBytes: number): Promise<number> {
+async function overwrite(
+  pathOf: (i: number) => string,
+  puts: number,
+  valueBytes: number,
+): Promise<number> {
   const before = preciseCpuSeconds(pids);
   let sent = 0;
   const client = async (): Promise<void> => {
@@ -55,7 +62,11 @@ for (const { puts, valueBytes } of SIZES) {
   // The first round creates the keys, and warms the nodes up.
   for (let round = 0; round <= rounds; round++) {
     for (const [bucket, list] of Object.entries(costs)) {
-      const cost = await overwrite((i) => `/v1/kv/${bucket}/${valueBytes}-${i % KEYS}`, puts, valueBytes);
+      const cost = await overwrite(
+        (i) => `/v1/kv/${bucket}/${valueBytes}-${i % KEYS}`,
+        puts,
+        valueBytes,
+      );
       if (round > 0) list.push(cost);
     }
   }
@@ -69,7 +80,7 @@ await overwrite(() => "/v1/kv/history/busy", versions, 100);
 const memory = (): number => Math.max(...pids.map(anonymousBytesOf)) / 2 ** 20;
 const [begun, memoryBefore] = [performance.now(), memory()];
 let [count, memoryPeak] = [0, memoryBefore];
-for (let cursor: string | null | undefined; cursor !== null; ) {
+for (let cursor: string | null | undefined; cursor !== null;) {
   const query = cursor === undefined ? "" : `&cursor=${cursor}`;
   const text = await request("GET", `/v1/history/history?key=busy&limit=1000${query}`);
   const page = JSON.parse(text) as { versions: readonly unknown[]; cursor?: string | null };

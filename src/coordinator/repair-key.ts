@@ -1,5 +1,10 @@
 import { withoutExtra } from "../core/buckets/quorum-sizes.ts";
-import { bucketOfRecordKey, isHistoryKey, partitionOfRecordKey, type RecordKey } from "../core/record-key.ts";
+import {
+  bucketOfRecordKey,
+  isHistoryKey,
+  partitionOfRecordKey,
+  type RecordKey,
+} from "../core/record-key.ts";
 import type { KvRecord } from "../core/version/record.ts";
 import type { Instant } from "../ports/clock.ts";
 import type { Admission, AdmissionModules } from "./admission/admission.ts";

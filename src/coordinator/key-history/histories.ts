@@ -106,7 +106,15 @@ export class Histories implements HistoryOperations {
         new Coverage(current, { scope, moment }, modules.clock.wallMs());
       const coverage = coverageOf(properties);
       const open: OpenKey = (key, settledUpTo) =>
-        KeyHistory.open({ target: targetOf(config, { bucket, key }), opContext, settledUpTo, readsAllReplicas: builder.readsAllReplicas }, modules);
+        KeyHistory.open(
+          {
+            target: targetOf(config, { bucket, key }),
+            opContext,
+            settledUpTo,
+            readsAllReplicas: builder.readsAllReplicas,
+          },
+          modules,
+        );
       const builder: Builder = builderOf(open, coverage);
       const cursor = parseCursor(request.cursor, prefix);
       const plan = { bucket, properties, layout, scope, cursor, opContext };

@@ -50,7 +50,11 @@ export class KeyHistory {
   private constructor(
     head: KvRecord,
     responses: readonly ReplicaHistory[],
-    { addresses, now, replicas }: Pick<KeyHistory, "addresses" | "replicas"> & { now: HlcTimestamp },
+    {
+      addresses,
+      now,
+      replicas,
+    }: Pick<KeyHistory, "addresses" | "replicas"> & { now: HlcTimestamp },
   ) {
     this.head = head;
     this.addresses = addresses;
@@ -93,7 +97,7 @@ export class KeyHistory {
       upTo = this.#first.rest;
     }
     // This ends at the deadline at the latest, when a read fails.
-    for (let size = FIRST_ENTRIES; upTo !== undefined; ) {
+    for (let size = FIRST_ENTRIES; upTo !== undefined;) {
       size = Math.min(LIST_ENTRIES_MAX, size * GROWTH);
       const responses = await this.replicas.read(this.addresses.upTo(upTo), size);
       const slice = sliceOf(responses, { head: this.head, upTo, now: this.#now });
@@ -134,17 +138,23 @@ export class KeyHistory {
   /** What a purge has erased is no gap. */
   #noteGap(lineage: Lineage | undefined): void {
     const gapUntil = lineage?.gapUntil;
-    if (gapUntil !== undefined && gapUntil > (this.marker?.keptFrom ?? 0)) this.gapUntil ??= gapUntil;
+    if (gapUntil !== undefined && gapUntil > (this.marker?.keptFrom ?? 0))
+      this.gapUntil ??= gapUntil;
   }
 
   #isInFirst(timestamp: HlcTimestamp): boolean {
-    return this.#first.rest === undefined || timestamp > this.#first.rest || timestamp === END_OF_TIME;
+    return (
+      this.#first.rest === undefined || timestamp > this.#first.rest || timestamp === END_OF_TIME
+    );
   }
 
   async #anchorAbove(timestamp: HlcTimestamp): Promise<HlcTimestamp> {
     const range = this.addresses.above(timestamp);
     const responses = await this.replicas.read(range, ANCHOR_ENTRIES);
-    const { through } = mergePages(responses.map(({ page }) => page), orderOf(range));
+    const { through } = mergePages(
+      responses.map(({ page }) => page),
+      orderOf(range),
+    );
     return (through && refInName(through)?.timestamp) ?? END_OF_TIME;
   }
 }
@@ -176,7 +186,10 @@ async function settledRegister(
     );
     if (isPending !== true) return record;
     if (timeoutMs <= 2 * INTENT_POLL_MS)
-      throw new KvError("read-timeout", "a transaction that began before that moment is still undecided");
+      throw new KvError(
+        "read-timeout",
+        "a transaction that began before that moment is still undecided",
+      );
     await sleep(clock, INTENT_POLL_MS);
   }
 }

@@ -57,7 +57,9 @@ export class KeyReplicas {
       const listEntries = (record: KvRecord | undefined): void => {
         const onPage: OnResponse<ReplicaHistory["page"]> = (listed) =>
           onResponse(
-            listed.kind === "ok" ? { kind: "ok", value: { node, record, page: listed.value } } : listed,
+            listed.kind === "ok"
+              ? { kind: "ok", value: { node, record, page: listed.value } }
+              : listed,
           );
         if (range === undefined) return onPage({ kind: "ok", value: { entries: [], ended: true } });
         const request = { range, partitions, entriesMax, withRecent: false, withSizes: true };
@@ -72,7 +74,8 @@ export class KeyReplicas {
     };
     const needed = logsNeeded(replicas);
     const { list } = replicas;
-    if (this.#plan.readsAllReplicas !== true) return this.#ask({ replicas: list, needed, first: needed, send });
+    if (this.#plan.readsAllReplicas !== true)
+      return this.#ask({ replicas: list, needed, first: needed, send });
     const awaited = list.filter((node) => this.#modules.replicas.isPrompt(node));
     return this.#ask({ replicas: list, needed, first: list.length, awaited, send });
   }
@@ -83,7 +86,8 @@ export class KeyReplicas {
       replicas: holders,
       needed: 1,
       first: 1,
-      send: ({ deadline, replica, span }, onResponse) => replica.read(address, deadline, onResponse, span),
+      send: ({ deadline, replica, span }, onResponse) =>
+        replica.read(address, deadline, onResponse, span),
     });
     return response?.record;
   }
@@ -131,7 +135,12 @@ export class KeyReplicas {
       },
       verdict: () => (outstanding.size > 0 ? "pending" : tally.verdict()),
     };
-    const shared = { item: undefined, sharedKey: undefined, opContext: this.#plan.opContext, hedging };
+    const shared = {
+      item: undefined,
+      sharedKey: undefined,
+      opContext: this.#plan.opContext,
+      hedging,
+    };
     const round = new Round({ ...shared, phase, replicas, first, quorum });
     const end = await engine.run(round);
     // A copy, because a slow replica may still respond.

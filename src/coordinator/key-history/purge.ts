@@ -1,5 +1,9 @@
 import { END_OF_TIME, type HlcTimestamp } from "../../core/hlc.ts";
-import { markerRecord, purgeTombstone, type PurgeMarker } from "../../core/key-history/purge-marker.ts";
+import {
+  markerRecord,
+  purgeTombstone,
+  type PurgeMarker,
+} from "../../core/key-history/purge-marker.ts";
 import { lastWriteOf } from "../../core/key-history/replacement.ts";
 import { currentVersions } from "../../core/key-history/slice.ts";
 import { isExpired, type Version, type VersionRef } from "../../core/version/version.ts";
@@ -80,9 +84,15 @@ export class PurgeStep implements PageBuilder<HlcTimestamp | undefined> {
     const own = await this.#timestamps.assignPromptly();
     const marker = this.#markerOf(history, now);
     // A marker that hides more must win over an earlier one, whatever the clocks say.
-    const timestamp = Math.max(own.timestamp, marker.coveredFrom, (history.marker?.timestamp ?? 0) + 1) as HlcTimestamp;
+    const timestamp = Math.max(
+      own.timestamp,
+      marker.coveredFrom,
+      (history.marker?.timestamp ?? 0) + 1,
+    ) as HlcTimestamp;
     const dot = { actor: own.actor, timestamp };
-    await replicas.erase([{ key: addresses.marker, record: markerRecord(addresses.marker, dot, marker) }]);
+    await replicas.erase([
+      { key: addresses.marker, record: markerRecord(addresses.marker, dot, marker) },
+    ]);
     for (let at = 0; at < refs.length; at += WRITES_AT_ONCE) {
       const keys = refs.slice(at, at + WRITES_AT_ONCE).map((ref) => addresses.of(ref));
       await replicas.erase(keys.map((key) => ({ key, record: purgeTombstone(key, dot) })));
@@ -99,7 +109,11 @@ export class PurgeStep implements PageBuilder<HlcTimestamp | undefined> {
     // It replaces the marker of an earlier purge, and must not hide less.
     return {
       keptFrom: Math.max(keptFrom, marker?.keptFrom ?? 0) as HlcTimestamp,
-      coveredFrom: Math.max(lastWrite, isIntact ? 0 : now, marker?.coveredFrom ?? 0) as HlcTimestamp,
+      coveredFrom: Math.max(
+        lastWrite,
+        isIntact ? 0 : now,
+        marker?.coveredFrom ?? 0,
+      ) as HlcTimestamp,
       scopeBytes: Math.min(scopeBytesOf(this.#scope), marker?.scopeBytes ?? Infinity),
     };
   }
@@ -107,7 +121,9 @@ export class PurgeStep implements PageBuilder<HlcTimestamp | undefined> {
 
 /** A register's value expires only by a proposal, which opening its history has made if it was due. */
 function expiredIn(head: KvRecord, now: HlcTimestamp): readonly Version[] {
-  return head.mode === "strong" ? [] : currentVersions(head).filter((version) => isExpired(version, now));
+  return head.mode === "strong"
+    ? []
+    : currentVersions(head).filter((version) => isExpired(version, now));
 }
 
 /**

@@ -83,8 +83,12 @@ export async function buildPage<T>(
   const { clock } = modules;
   const halfway = plan.opContext.deadline.halfway(clock.now());
   let { cursor } = plan;
-  for (let work = 0; ; ) {
-    const { keys, next, partition, scanned } = await nextKeys({ ...plan, cursor }, builder, modules);
+  for (let work = 0; ;) {
+    const { keys, next, partition, scanned } = await nextKeys(
+      { ...plan, cursor },
+      builder,
+      modules,
+    );
     work += scanned;
     for (let at = 0; at < keys.length; at += KEYS_AT_ONCE) {
       const some = keys.slice(at, at + KEYS_AT_ONCE);
@@ -131,24 +135,34 @@ async function nextKeys(
   const groups = modules.groups.of(layout, properties, selection);
   // With these two flags, a replica reads a single partition in one scan, as for the scrub.
   const flags = { withRecent: isWanted !== undefined, withSizes: isWanted === undefined };
-  const requestFor = (partitions: readonly number[]) => ({ range, partitions, entriesMax: keysWanted, ...flags });
+  const requestFor = (partitions: readonly number[]) => ({
+    range,
+    partitions,
+    entriesMax: keysWanted,
+    ...flags,
+  });
   const { pages } = await queryGroups({ groups, requestFor, opContext }, modules);
   const { entries, through } = mergePages(
     pages.map(({ ended, entries: listed }) => ({
       ended,
-      entries: listed.map(({ key, value: record, valueBytes }) => ({ key, value: { record, valueBytes } })),
+      entries: listed.map(({ key, value: record, valueBytes }) => ({
+        key,
+        value: { record, valueBytes },
+      })),
     })),
   );
   const scanned = entries.length;
   // A page in key order takes a scan of every partition, which is too slow to find a few keys among many.
-  const isFirstOfMany = selection.partition === undefined && after === undefined && through !== undefined;
+  const isFirstOfMany =
+    selection.partition === undefined && after === undefined && through !== undefined;
   if (isWanted !== undefined && isFirstOfMany)
     return { keys: [], partition, next: { partition: 0, after, upTo }, scanned };
   const quorum = Math.max(...groups.map(readsNeeded));
   const keys = entries
     .filter(({ values }) => isWanted === undefined || values.some(({ record }) => isWanted(record)))
     .map(({ key, values }) => ({ key, listed: values.length >= quorum ? values : undefined }));
-  if (through !== undefined) return { keys, partition, next: { partition, after: through, upTo }, scanned };
+  if (through !== undefined)
+    return { keys, partition, next: { partition, after: through, upTo }, scanned };
   const isLast = only !== undefined || partition === undefined || partition === PARTITION_COUNT - 1;
   const next = isLast ? undefined : { partition: partition + 1, after: undefined, upTo };
   return { keys, partition, next, scanned };

@@ -47,9 +47,12 @@ export class SnapshotPage implements PageBuilder<KeySnapshot | undefined> {
     if (at < (history.marker?.coveredFrom ?? 0)) return undefined;
     const hasSiblings = history.head.mode === "siblings";
     const visible = hasSiblings ? await this.#siblingsIn(history) : await this.#versionIn(history);
-    const live = visible.filter(({ version }) => version.content !== undefined && !isExpired(version, at));
+    const live = visible.filter(
+      ({ version }) => version.content !== undefined && !isExpired(version, at),
+    );
     // Only their values tell two attempts of one write from two writes with one id.
-    const needsValues = withValues || new Set(live.map(({ version }) => version.writeId)).size < live.length;
+    const needsValues =
+      withValues || new Set(live.map(({ version }) => version.writeId)).size < live.length;
     const read = await Promise.all(live.map((stored) => this.#read(stored, history, needsValues)));
     const distinct = withoutDuplicates(read);
     if (distinct.length === 0) return undefined;

@@ -90,7 +90,9 @@ export class VersionPage implements PageBuilder<KeyVersions | undefined> {
   async finish(): Promise<void> {
     for (let at = 0; at < this.#chosen.length; at += VALUES_AT_ONCE) {
       const some = this.#chosen.slice(at, at + VALUES_AT_ONCE);
-      const read = await Promise.all(some.map(async (each) => (typeof each === "function" ? each() : each)));
+      const read = await Promise.all(
+        some.map(async (each) => (typeof each === "function" ? each() : each)),
+      );
       this.versions.push(...read.filter((each) => each !== undefined));
     }
   }

@@ -5,7 +5,13 @@ import { mergePages } from "../../core/listing/merge-pages.ts";
 import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
 import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
-import { isHistoryKey, isPlacedBy, keyOfRecordKey, recordKeyIn, type RecordKey } from "../../core/record-key.ts";
+import {
+  isHistoryKey,
+  isPlacedBy,
+  keyOfRecordKey,
+  recordKeyIn,
+  type RecordKey,
+} from "../../core/record-key.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "../changes/plan.ts";

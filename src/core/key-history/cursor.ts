@@ -16,7 +16,11 @@ export interface HistoryCursor {
   readonly upTo: HlcTimestamp | undefined;
 }
 
-export const FIRST_PAGE: HistoryCursor = { partition: undefined, after: undefined, upTo: undefined };
+export const FIRST_PAGE: HistoryCursor = {
+  partition: undefined,
+  after: undefined,
+  upTo: undefined,
+};
 
 const ALL_PARTITIONS = 0xffff;
 const HAS_KEY = 1;

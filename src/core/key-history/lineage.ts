@@ -41,7 +41,8 @@ export class Lineage {
     if (isDecided) [this.#parents, this.#isAnchored] = [[], true];
     if (isDecided || !this.#isAnchored) {
       const namedAt = version.origin?.followsExpiry === true ? undefined : ref.timestamp;
-      for (const parent of version.origin?.replaces ?? []) this.#parents.push({ ref: parent, namedAt });
+      for (const parent of version.origin?.replaces ?? [])
+        this.#parents.push({ ref: parent, namedAt });
     }
     return isDecided;
   }

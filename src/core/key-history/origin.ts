@@ -2,7 +2,6 @@ import type { BucketProperties } from "../buckets/bucket.ts";
 import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
 import { crc32OfText } from "../encoding/hash.ts";
 import type { HlcTimestamp } from "../hlc.ts";
-import type { ClientWrite } from "../version/client-write.ts";
 import type { Origin, Version, VersionRef } from "../version/version.ts";
 
 // The origin of a version, and its encoding, with sizes in bytes:
@@ -23,16 +22,16 @@ export const REPLACED_MAX = 64;
 
 const NONE: readonly VersionRef[] = [];
 
-/** The `author` of a user's write to this bucket. */
+/** The `ClientWrite.author` of a user's write to this bucket. */
 export function authorIn(
   { historySeconds }: BucketProperties,
   user: string | undefined,
-): ClientWrite["author"] {
+): string | undefined {
   return historySeconds === undefined ? undefined : (user ?? "");
 }
 
 /** The origin of the version that a write creates. Whatever orders the key's writes adds what it replaces. */
-export function originOf({ author }: Pick<ClientWrite, "author">): Origin | undefined {
+export function originOf({ author }: { readonly author?: string | undefined }): Origin | undefined {
   return author === undefined ? undefined : { user: author || undefined, replaces: NONE };
 }
 

@@ -20,12 +20,21 @@ export interface StoredMarker extends PurgeMarker {
 }
 
 export function markerRecord(address: RecordKey, dot: Dot, marker: PurgeMarker): LwwRecord {
-  return purgeTombstone(address, dot, `${marker.keptFrom}:${marker.coveredFrom}:${marker.scopeBytes}`);
+  return purgeTombstone(
+    address,
+    dot,
+    `${marker.keptFrom}:${marker.coveredFrom}:${marker.scopeBytes}`,
+  );
 }
 
 export function markerIn({ timestamp, version }: LwwRecord): StoredMarker {
   const [keptFrom = 0, coveredFrom = 0, scopeBytes = 0] = version.writeId.split(":").map(Number);
-  return { keptFrom: keptFrom as HlcTimestamp, coveredFrom: coveredFrom as HlcTimestamp, scopeBytes, timestamp };
+  return {
+    keptFrom: keptFrom as HlcTimestamp,
+    coveredFrom: coveredFrom as HlcTimestamp,
+    scopeBytes,
+    timestamp,
+  };
 }
 
 /** Wins over any entry at this address (`mergeLww`). */

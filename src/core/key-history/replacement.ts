@@ -24,7 +24,8 @@ export function replacedVersions(
   expiredUpTo: HlcTimestamp,
 ): readonly ReplacedVersion[] {
   if (loser === winner || loser.mode !== winner.mode) return NONE;
-  if (loser.mode === "siblings") return replacedSiblings(loser, winner as SiblingsRecord, expiredUpTo);
+  if (loser.mode === "siblings")
+    return replacedSiblings(loser, winner as SiblingsRecord, expiredUpTo);
   if (loser.mode === "lww") {
     const { version } = loser;
     const isKept = winner.versions.some((other) => isSameVersion(version, other));
@@ -114,7 +115,9 @@ export function lastWriteOf(record: KvRecord): HlcTimestamp {
 /** Whether a version of the record, from this timestamp on, was written to a bucket with a history. It decodes none. */
 export function hasOrigin(record: KvRecord, from = 0): boolean {
   if (record.mode === "siblings")
-    return record.entries.some(({ siblings }) => siblings.some((each) => each.hasOrigin && each.timestamp >= from));
+    return record.entries.some(({ siblings }) =>
+      siblings.some((each) => each.hasOrigin && each.timestamp >= from),
+    );
   return (record.mode === "lww" ? record : record.registerValue)?.hasOrigin === true;
 }
 

@@ -121,7 +121,12 @@ function mergeEntries(
     else if (values.some(({ record }) => !record.isEntry)) purged.push(ref);
     else {
       const holders = withValue.map(({ node }) => node);
-      entries.push({ ref, ...versionIn(ref, latest.record), valueBytes: latest.valueBytes, holders });
+      entries.push({
+        ref,
+        ...versionIn(ref, latest.record),
+        valueBytes: latest.valueBytes,
+        holders,
+      });
     }
   }
   const rest = merged.through && (refInName(merged.through)?.timestamp ?? upTo);

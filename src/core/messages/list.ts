@@ -8,7 +8,12 @@ import { isWithin, orderOf, type KeyRange } from "../listing/key-range.ts";
 import { LIVE_MARKER } from "../listing/live-marker.ts";
 import { LIST_ENTRIES_MAX, type OrderedPage, type PageEntry } from "../listing/merge-pages.ts";
 import { PARTITION_COUNT } from "../partition.ts";
-import { HISTORY_SEGMENTS, partitionOfRecordKey, recordKey, type RecordKey } from "../record-key.ts";
+import {
+  HISTORY_SEGMENTS,
+  partitionOfRecordKey,
+  recordKey,
+  type RecordKey,
+} from "../record-key.ts";
 import { recordOf, type KvRecord } from "../version/record.ts";
 import {
   BITMAP_BYTES,

@@ -55,7 +55,10 @@ export function totalUsage(parts: readonly Usage[]): Usage {
   };
 }
 
-export function scaledUsage({ keys, bytes, tombstones, historyBytes = 0 }: Usage, factor: number): Usage {
+export function scaledUsage(
+  { keys, bytes, tombstones, historyBytes = 0 }: Usage,
+  factor: number,
+): Usage {
   return {
     keys: Math.round(keys * factor),
     bytes: Math.round(bytes * factor),

@@ -19,7 +19,8 @@ const FLAG_LEASE = 32;
 export const FLAG_REPLACED = 64;
 /** The flags of record format 1. */
 export const FLAGS_WITHOUT_EXPIRY = FLAG_TOMBSTONE | FLAG_CONTENT_TYPE | FLAG_CONTENT_ENCODING;
-export const FLAGS_KNOWN = FLAGS_WITHOUT_EXPIRY | FLAG_EXPIRY | FLAG_ORIGIN | FLAG_LEASE | FLAG_REPLACED;
+export const FLAGS_KNOWN =
+  FLAGS_WITHOUT_EXPIRY | FLAG_EXPIRY | FLAG_ORIGIN | FLAG_LEASE | FLAG_REPLACED;
 const LEASE_ID_BYTES = 8;
 /** Id, length in milliseconds, whether it is exclusive. */
 const LEASE_BYTES = LEASE_ID_BYTES + 8 + 1;

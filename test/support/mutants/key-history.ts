@@ -4,7 +4,8 @@ import type { Mutant } from "./mutant.ts";
 export const KEY_HISTORY_MUTANTS: ReadonlyMap<string, Mutant> = new Map(
   Object.entries({
     "history-ignores-outdated-records": {
-      breaks: "a read of the history misses a version that a lagging replica still has as its record",
+      breaks:
+        "a read of the history misses a version that a lagging replica still has as its record",
       file: "src/core/key-history/slice",
       find: "add(each.version, each.replacedAt);",
       replace: "void each;",

@@ -232,7 +232,10 @@ function decodeVersion(bytes: Uint8Array): Version {
   const flags = reader.u8();
   const timestamp = reader.u64() as HlcTimestamp;
   const actor = readActor(reader);
-  const { expiresAt, lease, origin, writeId, contentType, contentEncoding } = readFields(reader, flags);
+  const { expiresAt, lease, origin, writeId, contentType, contentEncoding } = readFields(
+    reader,
+    flags,
+  );
   if (bytes[0] !== FORMAT_WITHOUT_RECENT) reader.skip(reader.u8() * RECENT_ENTRY_BYTES);
   const content =
     flags & FLAG_TOMBSTONE ? undefined : { value: reader.rest(), contentType, contentEncoding };

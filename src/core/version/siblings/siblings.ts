@@ -119,12 +119,18 @@ export function supersede(
   const entry: ActorEntry = {
     actor: version.actor,
     discarded: writerEntry?.discarded ?? NO_TIMESTAMP,
-    siblings: [...(writerEntry?.siblings ?? []), Sibling.of(removed ? naming(version, removed) : version)],
+    siblings: [
+      ...(writerEntry?.siblings ?? []),
+      Sibling.of(removed ? naming(version, removed) : version),
+    ],
   };
   return recordOf([...known.filter((other) => other !== writerEntry), entry]);
 }
 
-function removedSiblings(before: readonly ActorEntry[], after: readonly ActorEntry[]): readonly Sibling[] {
+function removedSiblings(
+  before: readonly ActorEntry[],
+  after: readonly ActorEntry[],
+): readonly Sibling[] {
   const kept = new Set(after.flatMap(({ siblings }) => siblings));
   return before.flatMap(({ siblings }) => siblings).filter((each) => !kept.has(each));
 }

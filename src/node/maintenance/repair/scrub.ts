@@ -268,10 +268,7 @@ export class Scrub extends Worker {
    * The partitions that this node compares: those for which it is the first replica that is up. `layout.sources`
    * excludes a node that is only gaining a partition, because it has yet to copy it.
    */
-  #groupsToCompare(
-    bucket: BucketName,
-    properties: BucketProperties,
-  ): readonly PartitionGroup[] {
+  #groupsToCompare(bucket: BucketName, properties: BucketProperties): readonly PartitionGroup[] {
     const { mode, n } = properties;
     const { clusterConfig, replicas } = this.#modules;
     const { layout } = clusterConfig();

@@ -190,7 +190,11 @@ export class TreeReader {
     const { partition, bucket, slotRange, after } = request;
     const partitionSegments = this.#modules.clusterConfig().buckets.get(bucket)?.partitionSegments;
     const scan = (segments: number | undefined): Promise<KeyPage> => {
-      const range = indexRangeOfSlots(partition, { bucket, partitionSegments: segments }, slotRange);
+      const range = indexRangeOfSlots(
+        partition,
+        { bucket, partitionSegments: segments },
+        slotRange,
+      );
       return storage.scanKeys(resumed(range, after), TREE_PAGE.entriesMax);
     };
     let page = await scan(partitionSegments);

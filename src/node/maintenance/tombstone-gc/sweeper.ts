@@ -278,7 +278,11 @@ export class Sweeper extends Worker {
       record,
       tombstoneGc.watermarkFor(record.mode, clusterWatermark),
     );
-    const { changesSince, deletesKeptSeconds = 0, historySeconds = 0 } = clusterConfig().buckets.get(bucket) ?? {};
+    const {
+      changesSince,
+      deletesKeptSeconds = 0,
+      historySeconds = 0,
+    } = clusterConfig().buckets.get(bucket) ?? {};
     const feedSeconds = changesSince === undefined ? 0 : deletesKeptSeconds;
     const keeper = historySeconds > feedSeconds ? "history" : "changes";
     const holder = isCollectable(record, unmirrored) ? "mirror" : keeper;
@@ -329,7 +333,8 @@ export class Sweeper extends Worker {
     // An outdated configuration, such as one salvaged from a corrupt disk, may list a name that has since been reused.
     if (removed.has(bucket)) return !this.#modules.isBehind();
     const properties = buckets.get(bucket);
-    const fitsBucket = properties !== undefined && (isPlacedBy(key, properties) || isHistoryKey(key));
+    const fitsBucket =
+      properties !== undefined && (isPlacedBy(key, properties) || isHistoryKey(key));
     if (fitsBucket || this.#modules.isBehind()) return false;
     const intents = record.mode === "strong" ? record.intents : [];
     const timestamp = Math.max(record.timestamp, ...intents.map((intent) => intent.timestamp));

@@ -530,7 +530,10 @@ export class CommitQueue {
    * Merges the keys first, and then the records of their histories. An entry that a key's merge yields may also arrive
    * from a peer in this batch, and each address must have a single `KeyCommit`.
    */
-  async #merge(writers: readonly QueuedWrite[], budget: BatchBudget): Promise<readonly KeyCommit[]> {
+  async #merge(
+    writers: readonly QueuedWrite[],
+    budget: BatchBudget,
+  ): Promise<readonly KeyCommit[]> {
     const modules = this.#modules;
     const arrived = writers.filter(({ key }) => isHistoryKey(key));
     const ofKeys = arrived.length === 0 ? writers : writers.filter(({ key }) => !isHistoryKey(key));

@@ -3,7 +3,12 @@ import { APPLIED, type ReplicaResponse } from "../../../core/response.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../../core/hlc.ts";
 import { livenessOf, NO_EXPIRY, rowOf } from "../../../core/listing/index-row.ts";
 import { recordHash } from "../../../core/merkle/record-hash.ts";
-import { bucketOfRecordKey, isHistoryKey, partitionOfRecordKey, type RecordKey } from "../../../core/record-key.ts";
+import {
+  bucketOfRecordKey,
+  isHistoryKey,
+  partitionOfRecordKey,
+  type RecordKey,
+} from "../../../core/record-key.ts";
 import {
   isCollectable,
   isExpiredEverywhere,
@@ -136,7 +141,8 @@ export class KeyCommit {
       assert(this.writers.some(mayRemove), "merging a write never removes a record");
     this.#describeChange(before);
     const recordsValue = this.replaced !== undefined && stored.kind === "metadata";
-    this.needsValues = recordsValue || (!this.#isIndexOnly && needsUnreadValues(stored, this.merged));
+    this.needsValues =
+      recordsValue || (!this.#isIndexOnly && needsUnreadValues(stored, this.merged));
   }
 
   /** Keeps what the storage, the Merkle trees and the quotas need to know of the stored record. */

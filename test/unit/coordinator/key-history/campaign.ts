@@ -12,8 +12,10 @@ for (let seed = first; seed < first + count; seed++) {
   const counts = await runSeed(seed).catch((cause: unknown) => {
     throw new Error(`seed ${seed} failed`, { cause });
   });
-  for (const [name, value] of Object.entries(counts)) totals.set(name, (totals.get(name) ?? 0) + value);
+  for (const [name, value] of Object.entries(counts))
+    totals.set(name, (totals.get(name) ?? 0) + value);
 }
 // Otherwise a check would have had nothing to find.
-if (count >= 30) for (const [name, total] of totals) assert.ok(total > 0, `no seed had the case ${name}`);
+if (count >= 30)
+  for (const [name, total] of totals) assert.ok(total > 0, `no seed had the case ${name}`);
 process.stdout.write(`${count} seeds passed: ${JSON.stringify(Object.fromEntries(totals))}\n`);

@@ -1,5 +1,9 @@
 import { describe, expect, test } from "vitest";
-import { DEFAULT_BUCKET, MODES, type BucketProperties } from "../../../../src/core/buckets/bucket.ts";
+import {
+  DEFAULT_BUCKET,
+  MODES,
+  type BucketProperties,
+} from "../../../../src/core/buckets/bucket.ts";
 import { latin1Text, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import type { Config } from "../../../../src/core/config/config.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
@@ -23,7 +27,11 @@ import {
   versionsOf,
 } from "./support.ts";
 
-const FAST_GC = { antiEntropyKeysPerSecond: 100_000, antiEntropyEveryMs: 4_000, forgetAfterMs: 8_000 };
+const FAST_GC = {
+  antiEntropyKeysPerSecond: 100_000,
+  antiEntropyEveryMs: 4_000,
+  forgetAfterMs: 8_000,
+};
 const MiB = 1024 * 1024;
 
 async function open(
@@ -31,7 +39,11 @@ async function open(
   options: Partial<Config> = {},
   nodes = 3,
 ): Promise<VirtualCluster> {
-  const cluster = await VirtualCluster.open({ nodes, options, bucket: { blindWrites: "overwrite", ...bucket } });
+  const cluster = await VirtualCluster.open({
+    nodes,
+    options,
+    bucket: { blindWrites: "overwrite", ...bucket },
+  });
   await cluster.run(setHistory(cluster.node(1), 60));
   return cluster;
 }
@@ -45,11 +57,15 @@ async function write(
 ): Promise<void> {
   const node = upNode(cluster);
   for (const value of values)
-    await cluster.run(value === undefined ? node.delete(key, request) : node.put(key, value, request));
+    await cluster.run(
+      value === undefined ? node.delete(key, request) : node.put(key, value, request),
+    );
 }
 
 async function textsOf(cluster: VirtualCluster, scope: string): Promise<readonly string[]> {
-  return (await cluster.run(versionsOf(upNode(cluster), scope))).map(({ version }) => textOf(version));
+  return (await cluster.run(versionsOf(upNode(cluster), scope))).map(({ version }) =>
+    textOf(version),
+  );
 }
 
 function upNode({ nodes }: VirtualCluster): VirtualNode {
@@ -71,7 +87,9 @@ describe.each(MODES)("in a %s bucket", (mode) => {
     const cluster = await open({ mode });
     const node = cluster.node(1);
     const properties = { changes: "on" } as const;
-    await cluster.run(node.change({ kind: "put", name: DEFAULT_BUCKET, properties, expect: "present" }));
+    await cluster.run(
+      node.change({ kind: "put", name: DEFAULT_BUCKET, properties, expect: "present" }),
+    );
     await write(cluster, "k", ["one", undefined], { user: "ada" });
     const deleted = await moment(cluster);
     await write(cluster, "k", ["brief"], { user: "bob", ttlSeconds: 1 });
@@ -88,10 +106,16 @@ describe.each(MODES)("in a %s bucket", (mode) => {
       ["(deleted)", "ada", false],
       ["one", "ada", false],
     ]);
-    for (const [at, state] of [[deleted, {}], [live, { k: "brief" }], [expired, {}]] as const)
+    for (const [at, state] of [
+      [deleted, {}],
+      [live, { k: "brief" }],
+      [expired, {}],
+    ] as const)
       expect(await cluster.run(snapshotOf(node, "k", at))).toEqual(state);
     expect((await cluster.run(node.list())).keys.map(utf8Text)).toEqual(["k"]);
-    expect((await cluster.run(node.changes())).changes.map(({ key }) => utf8Text(key))).toEqual(["k"]);
+    expect((await cluster.run(node.changes())).changes.map(({ key }) => utf8Text(key))).toEqual([
+      "k",
+    ]);
     const [usage] = clusterUsage(["default"], await cluster.run(node.usage())).buckets;
     expect(usage).toMatchObject({ keys: 1, bytes: 5, tombstones: 0 });
     expect(usage?.historyBytes).toBeGreaterThan(200);
@@ -106,7 +130,11 @@ describe.each(MODES)("in a %s bucket", (mode) => {
     n1.kill();
     cluster.heal([n3], [n1, n2]);
     await cluster.time.runUntil(() => n2.isConnectedTo(n3) && n3.isConnectedTo(n2));
-    await write(cluster, "k", Array.from({ length: 20 }, (_, i) => `new ${i}`));
+    await write(
+      cluster,
+      "k",
+      Array.from({ length: 20 }, (_, i) => `new ${i}`),
+    );
     n2.kill();
     n2.disk = new SimulatedDisk();
     await cluster.run(n1.start());
@@ -128,7 +156,10 @@ describe.each(MODES)("in a %s bucket", (mode) => {
     const purged = await moment(cluster);
     await write(cluster, "p/k", ["later"]);
     await restart(cluster, n3);
-    expect((await cluster.run(versionsOf(n3, "p/k"))).map((it) => textOf(it.version))).toEqual(["later", "harmless"]);
+    expect((await cluster.run(versionsOf(n3, "p/k"))).map((it) => textOf(it.version))).toEqual([
+      "later",
+      "harmless",
+    ]);
     for (const scope of ["p/k", "p/*"])
       expect((await cluster.errorOf(snapshotOf(n3, scope, at))).message).toContain("it was purged");
     expect(await cluster.run(snapshotOf(n3, "*", at))).toEqual({ q: "kept 2" });
@@ -150,7 +181,11 @@ describe.each(MODES)("in a %s bucket", (mode) => {
   });
 
   test("a version stays for the span after it was replaced, however old it is, and then goes", async () => {
-    const cluster = await VirtualCluster.open({ nodes: 1, options: FAST_GC, bucket: { mode, blindWrites: "overwrite" } });
+    const cluster = await VirtualCluster.open({
+      nodes: 1,
+      options: FAST_GC,
+      bucket: { mode, blindWrites: "overwrite" },
+    });
     const node = cluster.node(1);
     await write(cluster, "k", ["ancient"]);
     await cluster.time.advance(100_000);
@@ -230,7 +265,13 @@ test("the history needs the finalisation of 0.13.0", () => {
   const turnOn = (release: string): unknown =>
     changedBuckets(
       { ...config, finalisation: { release, identity: "0".repeat(16) } },
-      { kind: "put", name: DEFAULT_BUCKET, properties: { historySeconds: 60 }, expect: "present", stamp: { generation: 0, wallMs: 1 } },
+      {
+        kind: "put",
+        name: DEFAULT_BUCKET,
+        properties: { historySeconds: 60 },
+        expect: "present",
+        stamp: { generation: 0, wallMs: 1 },
+      },
     ).buckets.get(DEFAULT_BUCKET);
   expect(() => turnOn("0.12.0")).toThrow("kv upgrade finalise");
   expect(turnOn("0.13.0")).toMatchObject({ historySeconds: 60 });
@@ -265,7 +306,9 @@ test("a longer span does not cover what the shorter one has dropped, and a coord
   const late = await moment(cluster);
   await cluster.time.advance(40_000);
   await cluster.run(setHistory(coordinator, 3_600));
-  expect((await cluster.errorOf(snapshotOf(coordinator, "k", early))).code).toBe("history-not-covered");
+  expect((await cluster.errorOf(snapshotOf(coordinator, "k", early))).code).toBe(
+    "history-not-covered",
+  );
   expect(await cluster.run(snapshotOf(coordinator, "k", late))).toEqual({});
   await cluster.run(setHistory(coordinator, undefined));
   expect(cluster.node(1).clusterConfig.buckets.get(DEFAULT_BUCKET)?.historySeconds).toBeUndefined();
@@ -277,7 +320,8 @@ test("a strong key with many versions is paged, read at any moment, and purged",
   // Just after the history is turned on, a read at a moment does not skip to it.
   await cluster.time.advance(46_000);
   const timestamps = [];
-  for (let i = 0; i < 1_200; i++) timestamps.push((await cluster.run(node.put("k", `${i}`))).version.timestamp);
+  for (let i = 0; i < 1_200; i++)
+    timestamps.push((await cluster.run(node.put("k", `${i}`))).version.timestamp);
   const versions = await cluster.run(versionsOf(node, "k", { limit: 250, withValues: false }));
   expect(versions.map(({ version }) => version.timestamp)).toEqual(timestamps.toReversed());
   await cluster.time.advance(1_000);
@@ -297,9 +341,19 @@ test("the changed keys are found among more than a page of keys", async () => {
   const changed = keys.filter((_, i) => i % 50 === 0);
   for (const key of changed) await write(cluster, key, ["w", undefined]);
   const versions = await cluster.run(versionsOf(node, "k*", { since, limit: 5 }));
-  expect(versions.map(({ key }) => utf8Text(key) ?? "").toSorted()).toEqual([...changed, ...changed].toSorted());
-  const request = { bucket: DEFAULT_BUCKET, timeoutMs: undefined, limit: 1, withValues: false, at: since };
-  const first = await cluster.run(node.operations.history.snapshot({ ...request, scope: scopeOf("k*"), cursor: undefined }));
+  expect(versions.map(({ key }) => utf8Text(key) ?? "").toSorted()).toEqual(
+    [...changed, ...changed].toSorted(),
+  );
+  const request = {
+    bucket: DEFAULT_BUCKET,
+    timeoutMs: undefined,
+    limit: 1,
+    withValues: false,
+    at: since,
+  };
+  const first = await cluster.run(
+    node.operations.history.snapshot({ ...request, scope: scopeOf("k*"), cursor: undefined }),
+  );
   for (const cursor of [first.cursor, "", "nonsense"]) {
     const other = node.operations.history.snapshot({ ...request, scope: scopeOf("j*"), cursor });
     expect((await cluster.errorOf(other)).code).toBe("cursor-invalid");
@@ -320,5 +374,8 @@ test("a transaction whose coordinator fails after the commit is whole, and a rej
   coordinator.kill();
   const changed = await cluster.run(versionsOf(node, "*", { since }));
   expect(changed.map(({ user }) => user)).toEqual(["ada", "ada"]);
-  expect(await cluster.run(snapshotOf(node, "*", await moment(cluster)))).toEqual({ a: "1", b: "1" });
+  expect(await cluster.run(snapshotOf(node, "*", await moment(cluster)))).toEqual({
+    a: "1",
+    b: "1",
+  });
 });

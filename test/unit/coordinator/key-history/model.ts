@@ -88,7 +88,8 @@ class Run {
     const fault = this.#pick(FAULTS);
     const victim = this.#pick(this.#members);
     if (fault === "crash") cluster.time.after(this.#below(20), () => victim.losePower());
-    if (fault === "lossy") cluster.deliveryPolicy = () => (this.#below(8) === 0 ? [] : [1 + this.#below(30)]);
+    if (fault === "lossy")
+      cluster.deliveryPolicy = () => (this.#below(8) === 0 ? [] : [1 + this.#below(30)]);
     if (fault === "wipe") await this.#wipe(victim);
     if (fault === "rebalance") await this.#rebalance(victim);
     const operations = this.#pick([2, 5, 16]);
@@ -112,7 +113,9 @@ class Run {
   async #restart(node: VirtualNode): Promise<void> {
     await this.#cluster.run(node.start());
     await this.#cluster.time.runUntil(() =>
-      this.#members.every((peer) => peer === node || (peer.isConnectedTo(node) && node.isConnectedTo(peer))),
+      this.#members.every(
+        (peer) => peer === node || (peer.isConnectedTo(node) && node.isConnectedTo(peer)),
+      ),
     );
   }
 
@@ -125,7 +128,9 @@ class Run {
       await this.#persistently(() => this.#node().change(additionOf(node)));
       this.#members.push(node);
     } else if (this.#members.length === 4) {
-      await this.#persistently(() => this.#node().change({ kind: "remove-member", id: leaving.id }));
+      await this.#persistently(() =>
+        this.#node().change({ kind: "remove-member", id: leaving.id }),
+      );
       this.#members = this.#members.filter((node) => node !== leaving);
     }
   }
@@ -149,7 +154,8 @@ class Run {
       const at = timestampOfMs(time.wallMs() - 1);
       const versions = await this.#try((node) => versionsOf(node, key, { withValues: false }));
       const ids = versions instanceof KvError ? seen : versions.map(idOfListed);
-      for (const id of seen) assert.ok(ids.includes(id), `${id} was read, so it is in the history meanwhile`);
+      for (const id of seen)
+        assert.ok(ids.includes(id), `${id} was read, so it is in the history meanwhile`);
       if (this.#mode !== "strong") continue;
       // A page for each key, so that a transaction can commit between them.
       const group = await this.#try((node) => snapshotOf(node, "t/*", at, 1));
@@ -168,7 +174,11 @@ class Run {
     return this.#write([key], (node, attempt) =>
       kind === "delete"
         ? node.delete(key, { ...basis, ...attempt })
-        : node.put(key, `${attempt.writeId}${kind === "large" ? PADDING : ""}`, { ...basis, ...attempt, ttlSeconds }),
+        : node.put(key, `${attempt.writeId}${kind === "large" ? PADDING : ""}`, {
+            ...basis,
+            ...attempt,
+            ttlSeconds,
+          }),
     );
   }
 
@@ -183,8 +193,14 @@ class Run {
     const condition = kind === "checked" ? { ifNoneMatch: ["*"] } : undefined;
     const extra = kind === "counted" ? [add(COUNTER, 1)] : [];
     await this.#write(kind === "counted" ? [...GROUP, COUNTER] : GROUP, (node, attempt) => {
-      const writes = GROUP.map((key) => (kind === "delete" ? remove(key) : put(key, `${attempt.writeId}`)));
-      return transact(node, [...writes.map((write) => ({ ...write, condition })), ...extra], attempt);
+      const writes = GROUP.map((key) =>
+        kind === "delete" ? remove(key) : put(key, `${attempt.writeId}`),
+      );
+      return transact(
+        node,
+        [...writes.map((write) => ({ ...write, condition })), ...extra],
+        attempt,
+      );
     });
     await this.#read(this.#pick([...GROUP, COUNTER]));
   }
@@ -203,7 +219,8 @@ class Run {
       if (!(result instanceof KvError)) {
         // This write replaces what is uncertain, unless that may stay as its sibling.
         if (this.#mode === "siblings" || attempt > 1) return;
-        for (const key of keys) if ((this.#uncertain.get(key) ?? 0) < begun) this.#uncertain.delete(key);
+        for (const key of keys)
+          if ((this.#uncertain.get(key) ?? 0) < begun) this.#uncertain.delete(key);
         return;
       }
       if (result.outcome === "not-applied") {
@@ -219,7 +236,8 @@ class Run {
     const read = await this.#try((node) => node.get(key, { r }));
     if (read instanceof KvError) return undefined;
     // A `strong` key's tombstone may be that of an expiry or of a rejected transaction.
-    const isVersion = read.version?.content !== undefined || (this.#mode === "lww" && !read.expired);
+    const isVersion =
+      read.version?.content !== undefined || (this.#mode === "lww" && !read.expired);
     for (const version of [...read.siblings, ...(isVersion && read.version ? [read.version] : [])])
       this.#seen.set(idOf(key, version), textOf(version));
     return read;
@@ -239,7 +257,8 @@ class Run {
     const states = new Map<string, string>();
     for (const [i, key] of this.#keys.entries()) {
       const [first, second] = [before[i], after[i]].map((read) => read && stateOf(read));
-      if (first !== undefined && first === second && !this.#uncertain.has(key)) states.set(key, first);
+      if (first !== undefined && first === second && !this.#uncertain.has(key))
+        states.set(key, first);
     }
     this.counts.settled += states.size;
     this.#settled.push({ at, states });
@@ -250,14 +269,24 @@ class Run {
     const versions = await this.#persistently(() => versionsOf(this.#node(), "*", { limit }));
     this.#checkVersions(versions);
     const since = this.#pick(this.#settled).at;
-    const changed = await this.#persistently(() => versionsOf(this.#node(), "*", { since, withValues: false }));
+    const changed = await this.#persistently(() =>
+      versionsOf(this.#node(), "*", { since, withValues: false }),
+    );
     const changedIds = new Set(changed.map(idOfListed));
     for (const each of versions.filter((it) => this.#seen.has(idOfListed(it))))
-      assert.equal(changedIds.has(idOfListed(each)), each.version.timestamp > since, "changes since a moment");
+      assert.equal(
+        changedIds.has(idOfListed(each)),
+        each.version.timestamp > since,
+        "changes since a moment",
+      );
     for (const { at, states } of new Set([this.#pick(this.#settled), ...this.#settled.slice(-2)])) {
       const snapshot = await this.#persistently(() => snapshotOf(this.#node(), "*", at, limit));
       for (const [key, state] of states)
-        assert.equal(snapshot[key]?.trim() ?? "", state.trim(), `${key} at the settled moment ${at}`);
+        assert.equal(
+          snapshot[key]?.trim() ?? "",
+          state.trim(),
+          `${key} at the settled moment ${at}`,
+        );
     }
     const ofGroup = versions.filter(({ key }) => GROUP.includes(utf8Text(key) ?? ""));
     if (ofGroup.length === 0) return;
@@ -274,7 +303,10 @@ class Run {
     for (const { key, user, valueBytes, version } of versions) {
       const { content, writeId } = version;
       assert.ok(this.#keys.includes(utf8Text(key) ?? ""), "only keys that were written are listed");
-      assert.ok(!this.#notApplied.has(writeId), `${writeId} was not applied, so it is not in the history`);
+      assert.ok(
+        !this.#notApplied.has(writeId),
+        `${writeId} was not applied, so it is not in the history`,
+      );
       assert.equal(user, this.#users.get(writeId), `the user of ${writeId}`);
       assert.equal(valueBytes, content?.value.length ?? 0, `the size of ${writeId}`);
     }
@@ -283,9 +315,13 @@ class Run {
   /** The request's result or error. A node that crashes gives neither. */
   #try<T>(request: (node: VirtualNode) => Promise<T>): Promise<T | KvError> {
     const { promise, reject, resolve } = Promise.withResolvers<T | KvError>();
-    this.#cluster.time.after(2 * TIMEOUT_MS, () => resolve(new KvError("write-unknown", "no response")));
+    this.#cluster.time.after(2 * TIMEOUT_MS, () =>
+      resolve(new KvError("write-unknown", "no response")),
+    );
     request(this.#node()).then(resolve, (error: unknown) =>
-      error instanceof KvError && !/^(internal|history)/.test(error.code) ? resolve(error) : reject(error),
+      error instanceof KvError && !/^(internal|history)/.test(error.code)
+        ? resolve(error)
+        : reject(error),
     );
     return promise;
   }
@@ -296,7 +332,8 @@ class Run {
       try {
         return await this.#cluster.run(request());
       } catch (error) {
-        if (!(error instanceof KvError) || error.code.startsWith("history") || tries === 60) throw error;
+        if (!(error instanceof KvError) || error.code.startsWith("history") || tries === 60)
+          throw error;
         await this.#cluster.time.advance(500);
       }
     }

@@ -4,11 +4,7 @@ import { timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
 import { isHistoryKey, parseRecordKey } from "../../../../src/core/record-key.ts";
 import type { Version } from "../../../../src/core/version/version.ts";
-import type {
-  HistoryScope,
-  KeyVersion,
-  VersionsRequest,
-} from "../../../../src/ports/history.ts";
+import type { HistoryScope, KeyVersion, VersionsRequest } from "../../../../src/ports/history.ts";
 import type { ReadResult } from "../../../../src/ports/operations.ts";
 import type { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
@@ -20,7 +16,10 @@ export function scopeOf(text: string): HistoryScope {
   return text.endsWith("*") ? { prefix: utf8(text.slice(0, -1)) } : { key: parseKey(utf8(text)) };
 }
 
-export function setHistory(node: VirtualNode, historySeconds: number | undefined): Promise<unknown> {
+export function setHistory(
+  node: VirtualNode,
+  historySeconds: number | undefined,
+): Promise<unknown> {
   const properties = { historySeconds };
   return node.change({ kind: "put", name: DEFAULT_BUCKET, properties, expect: "present" });
 }
@@ -40,7 +39,7 @@ export async function versionsOf(
 ): Promise<readonly KeyVersion[]> {
   const all: KeyVersion[] = [];
   const first = { ...COMMON, scope: scopeOf(scope), since: undefined, ...request };
-  for (let cursor: string | undefined; ; ) {
+  for (let cursor: string | undefined; ;) {
     const page = await node.operations.history.versions({ ...first, cursor });
     all.push(...page.versions);
     if ((cursor = page.cursor) === undefined) return all;
@@ -56,7 +55,7 @@ export async function snapshotOf(
 ): Promise<Record<string, string>> {
   const all: Record<string, string> = {};
   const first = { ...COMMON, scope: scopeOf(scope), at, limit };
-  for (let cursor: string | undefined; ; ) {
+  for (let cursor: string | undefined; ;) {
     const page = await node.operations.history.snapshot({ ...first, cursor });
     for (const each of page.keys) all[utf8Text(each.key) ?? ""] = stateOf(each);
     if ((cursor = page.cursor) === undefined) return all;
@@ -66,7 +65,7 @@ export async function snapshotOf(
 /** @returns the number of erased versions */
 export async function purge(node: VirtualNode, scope: string): Promise<number> {
   let versions = 0;
-  for (let cursor: string | undefined; ; ) {
+  for (let cursor: string | undefined; ;) {
     const step = await node.operations.history.purge({ ...COMMON, scope: scopeOf(scope), cursor });
     versions += step.versions;
     if ((cursor = step.cursor) === undefined) return versions;
@@ -74,7 +73,9 @@ export async function purge(node: VirtualNode, scope: string): Promise<number> {
 }
 
 /** A key's values, sorted and joined by `+`; empty if it has none. */
-export function stateOf(read: Pick<ReadResult, "siblings" | "version"> & { expired?: boolean }): string {
+export function stateOf(
+  read: Pick<ReadResult, "siblings" | "version"> & { expired?: boolean },
+): string {
   const single = read.version?.content === undefined || read.expired === true ? [] : [read.version];
   return (read.siblings.length > 0 ? read.siblings : single).map(textOf).toSorted().join("+");
 }

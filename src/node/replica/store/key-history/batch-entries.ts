@@ -68,12 +68,17 @@ export class BatchEntries implements Pick<BatchBudget, "charge"> {
     let room: number | undefined;
     for (const { key, replaced } of commits) {
       if (replaced === undefined) continue;
-      room ??= space.admits("repair") ? SPACE_SHARE * (space.largeBytesMax - this.#budget.spentBytes) : 0;
+      room ??= space.admits("repair")
+        ? SPACE_SHARE * (space.largeBytesMax - this.#budget.spentBytes)
+        : 0;
       const addresses = new EntryAddresses(key);
       for (const { version, replacedAt } of replaced) {
         const isDropped = (version.content?.value.length ?? 0) > Math.max(0, room);
         if (isDropped) telemetry.metrics.refused.with("historyValueBytes").add();
-        const entry = entryOf(addresses, { version: isDropped ? withValueDropped(version) : version, replacedAt });
+        const entry = entryOf(addresses, {
+          version: isDropped ? withValueDropped(version) : version,
+          replacedAt,
+        });
         room -= entry.record.bytes.length;
         writes.push({ ...ENTRY_WRITE, ...entry });
       }
