@@ -81,6 +81,7 @@ paths:
         - $ref: "#/components/parameters/Cursor"
         - $ref: "#/components/parameters/Values"
         - $ref: "#/components/parameters/Metadata"
+        - $ref: "#/components/parameters/At"
         - $ref: "#/components/parameters/R"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
@@ -92,6 +93,7 @@ paths:
         "404": { $ref: "#/components/responses/Problem404" }
         "408": { $ref: "#/components/responses/Problem408" }
         "409": { $ref: "#/components/responses/Problem409" }
+        "410": { $ref: "#/components/responses/Problem410" }
         "414": { $ref: "#/components/responses/Problem414" }
         "429": { $ref: "#/components/responses/Problem429" }
         "431": { $ref: "#/components/responses/Problem431" }
@@ -114,6 +116,7 @@ paths:
         - $ref: "#/components/parameters/Cursor"
         - $ref: "#/components/parameters/Values"
         - $ref: "#/components/parameters/Metadata"
+        - $ref: "#/components/parameters/At"
         - $ref: "#/components/parameters/R"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
@@ -125,6 +128,7 @@ paths:
         "404": { $ref: "#/components/responses/Problem404" }
         "408": { $ref: "#/components/responses/Problem408" }
         "409": { $ref: "#/components/responses/Problem409" }
+        "410": { $ref: "#/components/responses/Problem410" }
         "414": { $ref: "#/components/responses/Problem414" }
         "429": { $ref: "#/components/responses/Problem429" }
         "431": { $ref: "#/components/responses/Problem431" }
@@ -150,6 +154,7 @@ paths:
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/Version"
+        - $ref: "#/components/parameters/At"
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Explain"
         - $ref: "#/components/parameters/IfNoneMatch"
@@ -164,6 +169,7 @@ paths:
         "404": { $ref: "#/components/responses/Problem404" }
         "408": { $ref: "#/components/responses/Problem408" }
         "409": { $ref: "#/components/responses/Problem409" }
+        "410": { $ref: "#/components/responses/Problem410" }
         "414": { $ref: "#/components/responses/Problem414" }
         "429": { $ref: "#/components/responses/Problem429" }
         "431": { $ref: "#/components/responses/Problem431" }
@@ -179,6 +185,7 @@ paths:
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/Version"
+        - $ref: "#/components/parameters/At"
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Explain"
         - $ref: "#/components/parameters/IfNoneMatch"
@@ -193,6 +200,7 @@ paths:
         "404": { $ref: "#/components/responses/Problem404" }
         "408": { $ref: "#/components/responses/Problem408" }
         "409": { $ref: "#/components/responses/Problem409" }
+        "410": { $ref: "#/components/responses/Problem410" }
         "414": { $ref: "#/components/responses/Problem414" }
         "429": { $ref: "#/components/responses/Problem429" }
         "431": { $ref: "#/components/responses/Problem431" }
@@ -374,6 +382,7 @@ paths:
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/Version"
+        - $ref: "#/components/parameters/At"
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Explain"
         - $ref: "#/components/parameters/IfNoneMatch"
@@ -388,6 +397,7 @@ paths:
         "404": { $ref: "#/components/responses/Problem404" }
         "408": { $ref: "#/components/responses/Problem408" }
         "409": { $ref: "#/components/responses/Problem409" }
+        "410": { $ref: "#/components/responses/Problem410" }
         "414": { $ref: "#/components/responses/Problem414" }
         "429": { $ref: "#/components/responses/Problem429" }
         "431": { $ref: "#/components/responses/Problem431" }
@@ -403,6 +413,7 @@ paths:
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/Version"
+        - $ref: "#/components/parameters/At"
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Explain"
         - $ref: "#/components/parameters/IfNoneMatch"
@@ -417,6 +428,7 @@ paths:
         "404": { $ref: "#/components/responses/Problem404" }
         "408": { $ref: "#/components/responses/Problem408" }
         "409": { $ref: "#/components/responses/Problem409" }
+        "410": { $ref: "#/components/responses/Problem410" }
         "414": { $ref: "#/components/responses/Problem414" }
         "429": { $ref: "#/components/responses/Problem429" }
         "431": { $ref: "#/components/responses/Problem431" }
@@ -774,6 +786,88 @@ paths:
         "408": { $ref: "#/components/responses/Problem408" }
         "409": { $ref: "#/components/responses/Problem409" }
         "410": { $ref: "#/components/responses/Problem410" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
+  /v1/history/{bucket}:
+    parameters:
+      - $ref: "#/components/parameters/Bucket"
+      - $ref: "#/components/parameters/HistoryKey"
+      - $ref: "#/components/parameters/Prefix"
+      - $ref: "#/components/parameters/Cursor"
+      - $ref: "#/components/parameters/Timeout"
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+    get:
+      operationId: getHistory
+      tags: [keys]
+      summary: List the versions of a key, or of all keys with a prefix
+      description: |
+        Requires the bucket property `historySeconds`, and exactly one of `key` and `prefix`. Deletes and current
+        versions are included. A key's versions are adjacent and newest first, and may span pages. With `since`, the
+        keys are in no particular order. A page can be empty and still have a cursor.
+      parameters:
+        - $ref: "#/components/parameters/SinceMoment"
+        - $ref: "#/components/parameters/Limit"
+        - $ref: "#/components/parameters/Values"
+      responses:
+        "200": { $ref: "#/components/responses/History" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "410": { $ref: "#/components/responses/Problem410" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
+    head:
+      operationId: headHistory
+      tags: [keys]
+      summary: Same as GET, without the body
+      parameters:
+        - $ref: "#/components/parameters/SinceMoment"
+        - $ref: "#/components/parameters/Limit"
+        - $ref: "#/components/parameters/Values"
+      responses:
+        "200": { $ref: "#/components/responses/History" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "410": { $ref: "#/components/responses/Problem410" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
+    delete:
+      operationId: purgeHistory
+      tags: [keys]
+      summary: Permanently erase the earlier versions of keys
+      description: |
+        For operators. Takes exactly one of `key`, a `prefix` that is not empty, and `all`. Current values stay. Repeat
+        the request with the response's `cursor` until that is null.
+      parameters:
+        - $ref: "#/components/parameters/All"
+      responses:
+        "200": { $ref: "#/components/responses/Purged" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
         "414": { $ref: "#/components/responses/Problem414" }
         "429": { $ref: "#/components/responses/Problem429" }
         "431": { $ref: "#/components/responses/Problem431" }
@@ -2514,6 +2608,33 @@ components:
         `since`, the feed starts with an initial snapshot of all keys.
       schema: { type: string, pattern: "^[A-Za-z0-9_-]+$" }
       example: now
+    At:
+      name: at
+      in: query
+      description: |
+        Reads the bucket's history at this moment: a time with its zone (RFC 3339), an age such as `10m ago`, or the
+        ETag of a version. A get then takes only `timeout`, and a listing also `prefix`, `limit`, `cursor`, `values` and
+        `metadata`.
+      schema: { type: string }
+      example: "10m ago"
+    SinceMoment:
+      name: since
+      in: query
+      description: Only versions that were written after this moment, which has the same forms as `at`.
+      schema: { type: string }
+      example: "10m ago"
+    HistoryKey:
+      name: key
+      in: query
+      description: One key, percent-encoded; `+` is a space, `%2B` a plus sign.
+      schema: { type: string, minLength: 1 }
+      example: user/42
+    All:
+      name: all
+      in: query
+      description: Purges the history of the whole bucket.
+      schema: { type: boolean }
+      example: false
     PreferPartial:
       name: Prefer
       in: header
@@ -2881,6 +3002,27 @@ components:
       content:
         application/json:
           schema: { $ref: "#/components/schemas/Keys" }
+    History:
+      description: A page of versions
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+        KV-Quorum: { $ref: "#/components/headers/KV-Quorum" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/History" }
+    Purged:
+      description: What this request has erased
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/Purged" }
     Changes:
       description: A page of changes, and the cursor to resume from
       headers:
@@ -3456,6 +3598,10 @@ components:
         siblingsMax: { type: integer, minimum: 1 }
         changes: { enum: ["off", "on"] }
         deletesKeptSeconds: { type: integer, minimum: 3600 }
+        historySeconds:
+          description: How long a replaced version stays in the history. Null turns that off; responses omit it if unset.
+          type: [integer, "null"]
+          minimum: 60
         partitionSegments:
           description: |
             How many leading segments of a key are its partition key. A listing within one partition key is a single
@@ -3673,6 +3819,51 @@ components:
                 { description: Unpadded base64url of a prefix that is not UTF-8., type: string }
         cursor:
           description: The cursor for the next page; null on the last page.
+          type: [string, "null"]
+    History:
+      type: object
+      required: [versions, cursor, mode, earliest, now]
+      additionalProperties: false
+      properties:
+        versions:
+          type: array
+          items:
+            type: object
+            required: [etag, writeId, lastModified]
+            unevaluatedProperties: false
+            allOf: [{ $ref: "#/components/schemas/Held" }]
+            oneOf: [{ required: [key] }, { required: [key64] }]
+            properties:
+              key: { type: string }
+              key64: { description: Unpadded base64url of a key that is not UTF-8., type: string }
+              user:
+                description: Who wrote it. Absent without users, if the cluster wrote it, or if it is older than the history.
+                type: string
+              current: { description: No later version has replaced it., const: true }
+              deleted: { description: It is a delete., const: true }
+              valueDropped: { description: A full disk could not keep its value., const: true }
+              size: { description: The bytes of its value., type: integer }
+        cursor:
+          description: The cursor for the next page; null on the last page.
+          type: [string, "null"]
+        mode: { $ref: "#/components/schemas/Mode" }
+        since:
+          description: The parameter `since` as a time.
+          $ref: "#/components/schemas/Time"
+        earliest:
+          description: The earliest moment that the history covers.
+          $ref: "#/components/schemas/Time"
+        now:
+          description: The node's time when it began to read the page.
+          $ref: "#/components/schemas/Time"
+    Purged:
+      type: object
+      required: [purged, cursor]
+      additionalProperties: false
+      properties:
+        purged: { description: The number of versions., type: integer }
+        cursor:
+          description: The cursor with which to continue; null once the purge is complete.
           type: [string, "null"]
     Changes:
       type: object
@@ -4362,8 +4553,9 @@ components:
       required: [cause, bucket, records, bytes, collectableAtMs]
       additionalProperties: false
       properties:
-        cause: { type: string, enum: [age, watermark, changes, mirror] }
-        bucket: { type: [string, "null"], description: Set for `changes` and `mirror`. }
+        cause: { type: string, enum: [age, watermark, changes, mirror, history] }
+        bucket:
+          { type: [string, "null"], description: Set unless the cause is `age` or `watermark`. }
         records: { type: integer, format: int64 }
         bytes: { type: integer, format: int64 }
         collectableAtMs:
@@ -4647,6 +4839,10 @@ components:
         tombstones:
           description: Records of deleted and expired keys that have not been garbage-collected.
           type: [integer, "null"]
+          format: int64
+        historyBytes:
+          description: The size of the replaced versions that a history keeps; absent if there are none.
+          type: integer
           format: int64
     Traffic:
       description: The node's client traffic in the last five minutes.
@@ -5044,6 +5240,10 @@ components:
               - properties:
                   name: { type: string }
                   transition: { $ref: "#/components/schemas/Transition" }
+                  historySinceMs:
+                    description: The history covers nothing before this time, in Unix milliseconds.
+                    type: integer
+                    format: int64
                   changesSince:
                     description: The version of the cluster configuration that turned the change feed on.
                     $ref: "#/components/schemas/DocumentVersion"
@@ -5275,6 +5475,9 @@ components:
         expiresAt:
           $ref: "#/components/schemas/Time"
           description: "With `counter-limit`: when the counter expires."
+        earliest:
+          $ref: "#/components/schemas/Time"
+          description: "With `history-not-covered`: the earliest moment that is covered."
       x-error-codes:
         request-invalid: { status: 400, outcome: not-applied, retry: "no" }
         bucket-name-invalid: { status: 400, outcome: not-applied, retry: "no" }
@@ -5317,6 +5520,8 @@ components:
         cursor-invalid: { status: 400, outcome: not-applied, retry: "no" }
         changes-off: { status: 409, outcome: not-applied, retry: "no" }
         cursor-too-old: { status: 410, outcome: not-applied, retry: "no" }
+        history-off: { status: 409, outcome: not-applied, retry: "no" }
+        history-not-covered: { status: 410, outcome: not-applied, retry: "no" }
         session-invalid: { status: 400, outcome: not-applied, retry: "no" }
         context-required: { status: 428, outcome: not-applied, retry: "no" }
         context-too-large: { status: 409, outcome: not-applied, retry: "no" }
@@ -5434,6 +5639,7 @@ components:
                       upgrade-incomplete,
                       conditional-needs-strong-bucket,
                       changes-off,
+                      history-off,
                       context-too-large,
                       too-many-siblings,
                       counter-limit,
@@ -5446,7 +5652,8 @@ components:
     Problem410:
       allOf:
         - $ref: "#/components/schemas/Problem"
-        - properties: { status: { const: 410 }, code: { enum: [cursor-too-old] } }
+        - properties:
+            { status: { const: 410 }, code: { enum: [cursor-too-old, history-not-covered] } }
       unevaluatedProperties: false
     Problem412:
       allOf:

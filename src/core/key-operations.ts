@@ -21,7 +21,7 @@ export const KEY_OPERATIONS = {
   get: {
     method: "GET",
     label: "read",
-    query: ["r", "timeout", "version", "wait"],
+    query: ["r", "timeout", "version", "wait", "at"],
     batchQuery: ["r"],
   },
   put: {

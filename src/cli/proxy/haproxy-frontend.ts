@@ -108,7 +108,7 @@ const DEFAULTS = `defaults front
     # HAProxy's own errors, with the titles of docs/errors.md. X-Own distinguishes them from a node's. The
     # frontend removes this header.
     http-error ${rejection("request-invalid", "HAProxy could not parse the request")}
-    http-error ${rejection("route-not-found", "HAProxy proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, /v1/mirrors/{bucket}/replication, /v1/batch, /v1/transaction, /v1/transaction/read and /v1/errors/{code}")}
+    http-error ${rejection("route-not-found", "HAProxy proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, reads of /v1/history/{bucket}, /v1/mirrors/{bucket}/replication, /v1/batch, /v1/transaction, /v1/transaction/read and /v1/errors/{code}")}
     http-error ${rejection("request-timeout", "the headers must arrive within 10 s, the body within 60 s")}
     ${FAILURE_REPLIES}`;
 
@@ -119,7 +119,7 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
     http-request return ${rejection("headers-too-large", "all headers together must stay within 16 KiB")} if { req.hdrs,length gt 16384 }
     # Matches the raw target, which is also what a node receives and takes literally: dot segments and escapes
     # lead nowhere else. "explain", however it is escaped, is for operators, who query a node directly.
-    http-request deny deny_status 404 unless batch || transaction || reading_post || { path_beg /v1/kv/ /v1/kv64/ /v1/changes/ /v1/errors/ }
+    http-request deny deny_status 404 unless batch || transaction || reading_post || { path_beg /v1/kv/ /v1/kv64/ /v1/changes/ /v1/errors/ } || METH_GET { path_beg /v1/history/ }
     http-request deny deny_status 404 if { url -m reg -i ^[^?]*\?(.*&)?(e|%65)(x|%78)(p|%70)(l|%6c)(a|%61)(i|%69)(n|%6e)(=|&|$) }
     http-request deny deny_status 400 unless { req.hdr(Host) -m found } || HTTP_1.0
 

@@ -20,13 +20,14 @@ export function nginxLocations(settings: ProxySettings): string {
         error_page 500 =502 /problem;
         error_page 418 = @$kv_entry; # never sent to a client: it jumps to the named locations
 
-        location ~ ^/v1/((kv|kv64|changes|errors)/|(batch|transaction(/read)?)$) {
+        location ~ ^/v1/((kv|kv64|changes|history|errors)/|(batch|transaction(/read)?)$) {
             set $kv_attempt $kv_attempt_first;
             if ($request_uri ~ "#") { return 400; } # nginx ends the target there, a node might not
             # A node receives the raw target, and /metrics/%2e%2e/v1/kv/b/k also matches this location.
-            if ($request_uri !~ "^/v1/((kv|kv64|changes|errors)/|(batch|transaction(/read)?)(\?|$))") { return 404; }
+            if ($request_uri !~ "^/v1/((kv|kv64|changes|history|errors)/|(batch|transaction(/read)?)(\?|$))") { return 404; }
             # ?explain, however it is escaped, is for operators, who query a node directly.
             if ($args ~* "(^|&)(e|%65)(x|%78)(p|%70)(l|%6c)(a|%61)(i|%69)(n|%6e)(=|&|$)") { return 404; }
+            if ($kv_purge) { return 404; }
             return 418;
         }
 

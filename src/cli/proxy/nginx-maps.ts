@@ -19,7 +19,7 @@ const PROBLEMS: readonly (readonly [ErrorCode, string])[] = [
   ["request-invalid", "nginx could not parse the request"],
   [
     "route-not-found",
-    "nginx proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, /v1/mirrors/{bucket}/replication, /v1/batch, /v1/transaction, /v1/transaction/read and /v1/errors/{code}",
+    "nginx proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, reads of /v1/history/{bucket}, /v1/mirrors/{bucket}/replication, /v1/batch, /v1/transaction, /v1/transaction/read and /v1/errors/{code}",
   ],
   ["method-not-allowed", `use ${alternatives(KEY_METHODS)} for a key`],
   ["value-too-large", "a value is limited to 1 MiB and a batch or transaction to 4 MiB"],
@@ -242,6 +242,12 @@ const RESPONSE_MAPS = String.raw`    # ---- problem documents ------------------
     }
     map "$kv_method $kv_stream $status" $problem_is_event {
         "~^GET stream 50[24]$" 1;
+    }
+
+    # A purge of the history is for operators, who send it to a node.
+    map "$request_method $request_uri" $kv_purge {
+        "~^DELETE /v1/history/" 1;
+        default 0;
     }
 
     # ---- access log ----------------------------------------------------------------------------------

@@ -72,10 +72,10 @@ export function historyOff(bucket: BucketName): KvError {
   return new KvError("history-off", detail);
 }
 
-/** @param cause completes the sentence "the history does not cover that moment, because …" */
+/** @param cause why the history does not cover the moment */
 export function notCovered(coveredFromMs: number, cause: string): KvError {
   // oxlint-disable-next-line no-restricted-globals -- formats a time, and reads no clock
   const earliest = new Date(coveredFromMs).toISOString();
-  const detail = `the history does not cover that moment, because ${cause}; the earliest moment that it covers is ${earliest}`;
+  const detail = `${cause}; the earliest covered moment is ${earliest}`;
   return new KvError("history-not-covered", detail, { earliest });
 }

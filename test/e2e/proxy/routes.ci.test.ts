@@ -209,6 +209,14 @@ describeEachProxy("blocked and locally handled requests", (program) => {
     expect(forwarded).toHaveLength(0);
   });
 
+  test("forwards a read of the history, but not a purge", async () => {
+    const { port, forwarded } = await startProxyWithStubs(program, () => NO_CONTENT);
+    const target = "/v1/history/b?key=k";
+    await send({ port, target });
+    expectProblem(await send({ port, method: "DELETE", target }), "route-not-found");
+    expect(forwarded.map(({ method }) => method)).toEqual(["GET"]);
+  });
+
   test("queries that only resemble ?explain, such as ?explanation and ?x=explain, are forwarded", async () => {
     const { port, forwarded } = await startProxyWithStubs(program, () => NO_CONTENT);
     for (const query of ["explanation", "x=explain", "x=1?explain2", "unexplain=1"]) {

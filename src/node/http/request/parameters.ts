@@ -1,6 +1,8 @@
 import type { Durability } from "../../../core/buckets/bucket.ts";
+import { EMPTY_BYTES, latin1Text } from "../../../core/encoding/bytes.ts";
 import { integerOf } from "../../../core/encoding/integer-text.ts";
 import { KvError, excerpt } from "../../../core/errors.ts";
+import { MOMENT_FORM, momentOf, type Moment } from "../../../core/key-history/moment.ts";
 import { KEY_BYTES_MAX, type Key } from "../../../core/ids.ts";
 import { isKeyOperation, KEY_OPERATIONS, type KeyOperation } from "../../../core/key-operations.ts";
 import { DELIMITER_BYTES_MAX } from "../../../core/listing/folders.ts";
@@ -40,8 +42,14 @@ export interface Parameters {
   readonly wait: boolean;
   /** For a conditional put: its TTL is an exclusive lease. */
   readonly lease: boolean;
-  /** For the change feed: the cursor to resume from, or `now`. For a mirror's recent keys: a time. */
+  /** For the change feed: the cursor to resume from, or `now`. For a mirror's recent keys and the history: a time. */
   readonly since: string | undefined;
+  /** For a get or a listing: reads the history at this moment. */
+  readonly at?: Moment | undefined;
+  /** For the history: one key. */
+  readonly key?: Key | undefined;
+  /** For a purge: of the whole bucket. */
+  readonly all?: true | undefined;
   /** The key prefix, as bytes. */
   readonly prefix: Uint8Array | undefined;
   /** For a listing: the bytes that end a folder's name. */
@@ -96,7 +104,12 @@ const QUERY_NAMES = {
     "metadata",
     "r",
     "timeout",
+    "at",
   ],
+  pastGet: ["at", "timeout"],
+  pastList: ["at", "prefix", "limit", "cursor", "values", "metadata", "timeout"],
+  history: ["key", "prefix", "since", "limit", "cursor", "values", "timeout"],
+  purge: ["key", "prefix", "all", "cursor", "timeout"],
   differences: ["after", "timeout"],
   recent: ["since", "after", "timeout"],
   plain: [],
@@ -159,6 +172,9 @@ function parametersOf(query: string, kind: RequestKind): Parameters {
     wait: parseSwitch("wait", values.get("wait")),
     lease: parseLease(values),
     since: values.get("since"),
+    at: parseMoment("at", values.get("at")),
+    key: parseBound("key", values.get("key")),
+    all: parseFlag("all", values.get("all")) || undefined,
     prefix: parsePrefix(values.get("prefix")),
     delimiter: parseDelimiter(values.get("delimiter")),
     from: parseBound("from", values.get("from")),
@@ -188,8 +204,9 @@ function splitQuery(query: string, kind: RequestKind): ReadonlyMap<string, strin
     if (pair === "") continue;
     const [name = "", value = "", ...rest] = pair.split("=");
     if (!allowed.includes(name) || rest.length > 0) {
+      const request = kind.startsWith("past") ? "with at, a request" : "this request";
       throw invalid(
-        `the query parameter ${excerpt(pair)} is not accepted: this request takes ${allowed.join(", ") || "no parameters"}`,
+        `the query parameter ${excerpt(pair)} is not accepted: ${request} takes ${allowed.join(", ") || "no parameters"}`,
       );
     }
     if (values.has(name)) throw invalid(`the query parameter '${name}' is given twice`);
@@ -254,6 +271,15 @@ export function parseInteger(name: string, text: string | undefined): number | u
   throw invalid(
     `${name} must be an integer from ${Number.MIN_SAFE_INTEGER} to ${Number.MAX_SAFE_INTEGER}, not ${excerpt(text)}`,
   );
+}
+
+/** @param text still percent-encoded @throws KvError `parameter-invalid` */
+export function parseMoment(name: string, text: string | undefined): Moment | undefined {
+  if (text === undefined) return undefined;
+  const decoded = latin1Text(queryBytes(text) ?? EMPTY_BYTES);
+  const moment = momentOf(decoded);
+  if (moment !== undefined) return moment;
+  throw invalid(`${name} must be ${MOMENT_FORM}, not ${excerpt(decoded)}`);
 }
 
 function parseVersion(text: string | undefined): string | undefined {

@@ -14,6 +14,11 @@ export class HttpDates {
     this.#clock = clock;
   }
 
+  /** The node's wall clock. */
+  nowMs(): number {
+    return this.#clock();
+  }
+
   now(): string {
     const ms = this.#clock();
     const second = Math.floor(ms / 1_000);

@@ -8,6 +8,7 @@ import { leaseFlagOf } from "../../../core/version/strong/lease.ts";
 import type { Version } from "../../../core/version/version.ts";
 import type { ReadResult } from "../../../ports/operations.ts";
 import type { Exchange } from "../exchange.ts";
+import { readAt } from "../history/past-reads.ts";
 import { slotOf } from "../overload/key-contention.ts";
 import { countRefused } from "../overload/refusals.ts";
 import {
@@ -53,7 +54,12 @@ export async function getKey(
   const { operations, shedder, view, dates } = modules;
   checkKvHeaders(request);
   rejectConditionalHeaders(request, "read");
-  const { r, timeoutMs, version: dot, wait } = parseQuery(query, "get");
+  const { r, timeoutMs, version: dot, wait, at } = parseQuery(query, "get");
+  if (at !== undefined) {
+    const past = await readAt(exchange, { ...target, at }, modules);
+    if (isConflict(past)) return respondWithSiblings(exchange, past, NO_HEADERS);
+    return respondWithVersion(exchange, past, dates);
+  }
   if (dot !== undefined) checkSiblingRead(bucket, wait, view);
   const { requestId, traceparent, span, user } = exchange;
   exchange.timing.begin("quorum");

@@ -4,9 +4,10 @@ import type { Key } from "../../../core/ids.ts";
 import { beginsWith, type KeySelection } from "../../../core/listing/key-range.ts";
 import type { ListedMetadata } from "../../../core/listing/listed-metadata.ts";
 import { KEY_OPERATIONS } from "../../../core/key-operations.ts";
-import { LIST_LIMIT_MAX, type ReadResult } from "../../../ports/operations.ts";
+import { LIST_LIMIT_MAX, type ListResult, type ReadResult } from "../../../ports/operations.ts";
 import { hasProxyHeader } from "../access/origin-guard.ts";
 import type { Exchange } from "../exchange.ts";
+import { listAt } from "../history/past-reads.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkKvHeaders, sessionOf } from "../request/headers.ts";
 import { parseQuery } from "../request/parameters.ts";
@@ -46,6 +47,10 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
   if (withValues && withMetadata) {
     throw new KvError("parameter-invalid", "metadata cannot be combined with values: choose one");
   }
+  if (parameters.at !== undefined) {
+    const past = await listAt(exchange, { bucket, query, at: parameters.at }, modules);
+    return respondWithPage(exchange, past);
+  }
   if (delimiter !== undefined && segment !== undefined) {
     throw invalid("delimiter cannot be combined with segment: a folder has keys in many segments");
   }
@@ -83,6 +88,10 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
   });
   // `work` is the number of records scanned. This charge never rejects, but delays the user's next listings.
   exchange.access.surcharge(Math.floor((page.work ?? 0) / RECORDS_PER_OPERATION));
+  await respondWithPage(exchange, page);
+}
+
+async function respondWithPage(exchange: Exchange, page: ListResult): Promise<void> {
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
   headers.push("KV-Quorum", quorumText(page.quorum));
   if (page.session !== undefined) headers.push("KV-Session", page.session);

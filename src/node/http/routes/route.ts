@@ -4,7 +4,7 @@ import type { ConfigChange } from "../../../core/layout/config-change.ts";
 import type { DevNodes } from "../../../ports/dev-nodes.ts";
 import type { Mirrors } from "../../../ports/mirrors.ts";
 import type { NodeView, ProcessView } from "../../../ports/node-view.ts";
-import type { Operations } from "../../../ports/operations.ts";
+import type { OperationsWithHistory } from "../../../ports/history.ts";
 import type { Diagnostics } from "../../io/debug/diagnostics.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { SystemTelemetry } from "../../io/telemetry.ts";
@@ -50,7 +50,7 @@ export interface Route {
 
 export interface RouteModules {
   /** The coordinator. */
-  readonly operations: Operations;
+  readonly operations: OperationsWithHistory;
   /** Every operation that does not wait for a change passes it on its way to the coordinator. */
   readonly shedder: Pick<LoadShedder, "isRefusing" | "refuse" | "run">;
   /** What this node knows about itself and its cluster. */

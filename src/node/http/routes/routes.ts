@@ -1,3 +1,4 @@
+import { handleHistory } from "../history/history-route.ts";
 import { handleBatch } from "./batch-route.ts";
 import { handleBucket, handleBuckets, showUsage } from "./bucket-routes.ts";
 import { handleChanges } from "./changes-route.ts";
@@ -69,6 +70,7 @@ export const ROUTES: readonly Route[] = [
   // The same, with the key in base64url.
   { path: "/v1/kv64/{bucket}/{key}", ...KEY },
   { path: "/v1/changes/{bucket}", methods: READ, handle: handleChanges },
+  { path: "/v1/history/{bucket}", methods: [...READ, "DELETE"], handle: handleHistory },
   { path: "/v1/routing/{bucket}", methods: ["GET"], handle: showRouting },
   { path: "/v1/buckets/{bucket}", methods: ALL, handle: handleBucket },
   { path: "/v1/buckets", methods: READ, handle: handleBuckets },

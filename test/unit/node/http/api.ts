@@ -21,7 +21,7 @@ import { systemTelemetry, type SystemTelemetry } from "../../../../src/node/io/t
 import { NO_DEV, type DevNodes } from "../../../../src/ports/dev-nodes.ts";
 import type { MemberView, NodeView } from "../../../../src/ports/node-view.ts";
 import type { Mirrors } from "../../../../src/ports/mirrors.ts";
-import type { Operations } from "../../../../src/ports/operations.ts";
+import type { OperationsWithHistory } from "../../../../src/ports/history.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { processView } from "../../../../src/node/io/process-view.ts";
 import { systemClock } from "../../../../src/node/io/system-clock.ts";
@@ -78,7 +78,7 @@ const noKeys = async () => ({ cursor: "0", keys: [], uncovered: [] });
 /** Starts the HTTP API of n1, one of three members, on a free port with stubbed operations. */
 export function startApi(overrides: {
   readonly options?: Partial<HttpApiOptions>;
-  readonly operations?: Partial<Operations>;
+  readonly operations?: Partial<OperationsWithHistory>;
   readonly mirrors?: Partial<Mirrors>;
   readonly view?: Partial<NodeView>;
   readonly telemetry?: RecordingTelemetry;
@@ -134,6 +134,11 @@ export function startApi(overrides: {
         },
         list: () => Promise.reject(new Error("list is not stubbed")),
         changes: () => Promise.reject(new Error("changes is not stubbed")),
+        history: {
+          versions: () => Promise.reject(new Error("versions is not stubbed")),
+          snapshot: () => Promise.reject(new Error("snapshot is not stubbed")),
+          purge: () => Promise.reject(new Error("purge is not stubbed")),
+        },
         batch: () => Promise.reject(new Error("batch is not stubbed")),
         transact: () => Promise.reject(new Error("transact is not stubbed")),
         readAtomically: () => Promise.reject(new Error("readAtomically is not stubbed")),

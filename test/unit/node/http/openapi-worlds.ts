@@ -99,6 +99,7 @@ export async function failingNode(error: unknown, clockProblem?: string): Promis
       explain: fail,
       list: fail,
       changes: fail,
+      history: { versions: fail, snapshot: fail, purge: fail },
       batch: fail,
       transact: fail,
       readAtomically: fail,

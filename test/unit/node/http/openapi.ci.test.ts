@@ -96,6 +96,8 @@ function isUpdate({ id }: Operation): boolean {
 // Adds the query parameter that a listing, a touch or an increment requires, unless it is there already.
 function withRequired(operation: Operation, query: string): string {
   if (operation.path === "/v1/kv/{bucket}/" && query === "") return "?prefix=";
+  if (operation.path.startsWith("/v1/history/") && !/[?&](key|prefix)=/.test(query))
+    return `${query === "" ? "?" : `${query}&`}key=k`;
   if (!isUpdate(operation)) return query;
   const name = operation.method === "PATCH" ? "ttl" : "increment";
   if (query.includes(`${name}=`)) return query;
@@ -230,6 +232,7 @@ describe("a real node", () => {
     "one-sibling": { mode: "siblings", blindWrites: "sibling", siblingsMax: 1 },
     "needs-context": { mode: "siblings", blindWrites: "refuse" },
     strong: { mode: "strong" },
+    history: { historySeconds: 3_600 },
   };
 
   /** Sends a request, validates the response against the document, and records it for the coverage test. */
@@ -774,6 +777,32 @@ describe("a real node", () => {
       await expectResponse(operation, 409, { on: refusing });
   });
 
+  test("lists, reads and purges the history of a bucket that has one", async () => {
+    const [bucket, key, early] = ["history", "k", "2020-01-01T00:00Z"];
+    for (const query of ["?ttl=60", ""])
+      await expectResponse(operationById("putKey"), 204, { bucket, key, query });
+    for (const operation of [
+      "getKey",
+      "headKey",
+      "getKey64",
+      "headKey64",
+      "listKeys",
+      "headKeys",
+    ].map(operationById)) {
+      const query = operation.path.endsWith("/") ? "?prefix=&metadata&at=" : "?at=";
+      await expectResponse(operation, 200, { bucket, key, query: `${query}0s+ago` });
+      await expectResponse(operation, 410, { bucket, key, query: query + early });
+    }
+    await expectResponse(operationById("deleteKey"), 204, { bucket, key });
+    for (const operation of ["getHistory", "headHistory", "purgeHistory"].map(operationById)) {
+      const isRead = operation.method !== "DELETE";
+      await expectResponse(operation, 200, { bucket, query: isRead ? "?values" : "" });
+      await expectResponse(operation, 404, { bucket: "none" });
+      await expectResponse(operation, 409);
+      if (isRead) await expectResponse(operation, 410, { bucket, query: `?since=${early}` });
+    }
+  });
+
   test("makes an upgrade final when all members run the release", async () => {
     const operation = operationById("finaliseUpgrade");
     const { body } = await expectResponse(operation, 200);
@@ -948,7 +977,7 @@ function requestWith(
     const headers = id.startsWith("putKey") ? { "If-Match": "*" } : {};
     return { ...overrides, query: "?lease&ttl=1", headers };
   }
-  if (place === "query") return { ...overrides, query: `?${name}=${example ?? ""}` };
+  if (place === "query") return { ...overrides, query: `?${name}=${String(example ?? "").replaceAll(" ", "+")}` };
   // A retried increment needs a write id.
   if (name === "KV-Attempt") return { ...overrides, headers: { [name]: "1" } };
   if (place === "header" && name.startsWith("KV-")) {
