@@ -9,6 +9,7 @@ import {
   type BucketList,
 } from "./calls/bucket-calls.ts";
 import { clusterStatusOf, type ClusterStatus, type UpgradeStatus } from "./calls/cluster-status.ts";
+import { purgeCall, type HistoryScope, type PurgeOptions } from "./calls/history-calls.ts";
 import {
   addMemberCall,
   finaliseUpgradeCall,
@@ -42,7 +43,7 @@ import type { RequestOptions } from "./calls/call-options.ts";
 import type { ConfigCall } from "./calls/config-call.ts";
 import { refusalOf, type HttpResponse } from "./responses/response.ts";
 import { interpretReady, type Readiness } from "./responses/results.ts";
-import { spreadable } from "./arguments.ts";
+import { copyOfOptions, spreadable } from "./arguments.ts";
 import {
   EXPORT_USERS,
   LIST_USERS,
@@ -101,6 +102,22 @@ export class Admin {
   /** Permanently removes a bucket and its keys. The name can be reused once the data is deleted from all disks. */
   async removeBucket(name: string, options: RequestOptions = {}): Promise<void> {
     await this.#perform(removeBucketCall(name), options);
+  }
+
+  /**
+   * Permanently erases the earlier versions of a key, or of all keys with a prefix. Current values stay. Requires the
+   * role `operator`. Idempotent. A large purge takes several requests, each with its own timeout.
+   * @returns how many versions it has erased
+   */
+  async purgeHistory(scope: HistoryScope, options: PurgeOptions = {}): Promise<number> {
+    const [own, copy] = [structuredClone(scope), copyOfOptions(options)];
+    let [total, cursor] = [0, null as string | null];
+    do {
+      const page = await this.#perform(purgeCall(own, copy, cursor), without(copy, "all"));
+      total += page.purged;
+      cursor = page.cursor;
+    } while (cursor !== null);
+    return total;
   }
 
   /** Lists all members. */

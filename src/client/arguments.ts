@@ -58,6 +58,13 @@ const KINDS: ReadonlyMap<string, Kind> = new Map([
   ["pageLimit", COUNT],
   ["cursor", TEXT],
   ["since", TEXT],
+  [
+    "at",
+    {
+      takes: "a Date or a string",
+      fits: (value) => typeof value === "string" || value instanceof Date,
+    },
+  ],
   ["waitMs", MS],
   ["onStatus", CALLBACK],
   ["onChange", CALLBACK],

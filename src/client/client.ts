@@ -43,6 +43,15 @@ import {
   type ChangedValue,
   type ChangesPage,
 } from "./calls/changes-page.ts";
+import {
+  historyCall,
+  versionsOf,
+  type HistoryOptions,
+  type HistoryPage,
+  type HistoryScope,
+  type KeyVersion,
+  type ValueVersion,
+} from "./calls/history-calls.ts";
 import type { Value } from "./calls/content.ts";
 import {
   interpretExplanation,
@@ -497,6 +506,40 @@ export class KvClient implements AsyncDisposable {
     const fetch = (page: ListOptions) => this.#read(listTargetOf(page), page, interpreterOf(page));
     return this.#failures.naming(subjectOf("list", undefined, options), () =>
       this.#sender.hasSites ? this.#listings.page(options, fetch) : fetch(options),
+    );
+  }
+
+  /**
+   * Yields the versions of a key, newest first, or those of all keys with a prefix, key by key. Deletes and the current
+   * version are among them. Requires the bucket's history. Each page has its own retries and timeout.
+   * @throws KvError `history-off`; `history-not-covered` if `since` is too early
+   */
+  history(
+    scope: HistoryScope,
+    options: HistoryOptions & WithValues,
+  ): AsyncGenerator<ValueVersion, void, undefined>;
+  history(
+    scope: HistoryScope,
+    options?: HistoryOptions,
+  ): AsyncGenerator<KeyVersion, void, undefined>;
+  history(
+    scope: HistoryScope,
+    options: HistoryOptions = {},
+  ): AsyncGenerator<KeyVersion, void, undefined> {
+    const [own, copy] = [structuredClone(scope), copyOfOptions(options)];
+    return versionsOf((cursor) => this.historyPage(own, { ...copy, cursor }), copy.cursor);
+  }
+
+  /** Returns one page of {@link history}, starting at `cursor`. */
+  historyPage(
+    scope: HistoryScope,
+    options: HistoryOptions & WithValues,
+  ): Promise<HistoryPage<ValueVersion>>;
+  historyPage(scope: HistoryScope, options?: HistoryOptions): Promise<HistoryPage>;
+  async historyPage(scope: HistoryScope, options: HistoryOptions = {}): Promise<HistoryPage> {
+    const call = historyCall(scope, options);
+    return this.#failures.naming(subjectOf("history", undefined, options), () =>
+      this[IDEMPOTENT](call, options),
     );
   }
 

@@ -22,6 +22,7 @@ export type {
   ListOptions,
   Merge,
   Merged,
+  Moment,
   PutOptions,
   QuorumChoice,
   RefundOptions,
@@ -81,6 +82,16 @@ export type {
 export type { CountOptions } from "./prefix/scan.ts";
 export type { FeedStatus } from "./updating/feed-status.ts";
 export type { ChangeEvent } from "./updating/subscribe.ts";
+
+// History
+export type {
+  HistoryOptions,
+  HistoryPage,
+  HistoryScope,
+  KeyVersion,
+  PurgeOptions,
+  ValueVersion,
+} from "./calls/history-calls.ts";
 
 // Transactions
 export type { CommitOptions, TransactionBuilder } from "./transactions/builder.ts";

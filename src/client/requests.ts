@@ -16,7 +16,7 @@ import { copyOfBytes } from "./calls/copies.ts";
 import { incrementCall } from "./calls/increment-call.ts";
 import type { EarlierAttempts, IncrementHistory } from "./calls/increment-history.ts";
 import { OPTIONS } from "./calls/option-names.ts";
-import { targetOf } from "./calls/target.ts";
+import { momentText, targetOf } from "./calls/target.ts";
 import { touchCall, type TouchResponse } from "./calls/touch-call.ts";
 import {
   deleteCall,
@@ -66,9 +66,10 @@ export class Requests {
   get(key: Key, options: GetOptions): Promise<Performed<ReadResult>> {
     checkOptions(options, OPTIONS.get);
     const { bucket, r, version } = options;
-    const target = targetOf(key, bucket, { r, version });
+    const at = momentText("at", options.at);
+    const target = targetOf(key, bucket, { r, version, at });
     const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
-    const isPlain = (r ?? version ?? options.session ?? options[SHARED_START]) === undefined;
+    const isPlain = (r ?? version ?? at ?? options.session ?? options[SHARED_START]) === undefined;
     return this.#sender.performOnKey({
       method: "GET",
       target,

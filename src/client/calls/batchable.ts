@@ -34,7 +34,8 @@ export function batchableRead(
   options: GetOptions,
   timeoutMs: number,
 ): Batchable<ReadResult> | undefined {
-  if (!isIndependent(options, timeoutMs) || options.version !== undefined) return undefined;
+  if (!isIndependent(options, timeoutMs) || (options.version ?? options.at) !== undefined)
+    return undefined;
   const { bucket, r } = options;
   const key = typeof input === "string" ? input : undefined;
   const key64 = typeof input === "string" ? undefined : base64url(input);

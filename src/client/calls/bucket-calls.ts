@@ -24,6 +24,8 @@ export interface Bucket {
   readonly siblingsMax: number;
   readonly changes: string;
   readonly deletesKeptSeconds: number;
+  /** How long replaced versions are kept; absent without a history. Set it to null to turn that off. */
+  readonly historySeconds?: number | null | undefined;
   /** How many leading segments of a key are its partition key. Absent if the entire key places it. */
   readonly partitionSegments?: number | undefined;
   /** Present while a change of `r` or `w` is pending: the quorums that requests use until it is safe. */

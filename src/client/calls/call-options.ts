@@ -8,6 +8,12 @@ import type { Session } from "../session.ts";
 /** How many of the bucket's N replicas must respond. */
 export type QuorumChoice = number | "one" | "quorum" | "all";
 
+/**
+ * A point in a bucket's history: a `Date`, an ISO 8601 time with its zone, an age such as `"10m ago"`, which is counted
+ * by a node's clock, or the ETag of a version.
+ */
+export type Moment = Date | string;
+
 /** Internal option through which the reads and writes of one `update` share a deadline. */
 export const SHARED_START = Symbol("course");
 /** Internal option through which `kv backup restore` sends `restoreStart`. */
@@ -52,6 +58,8 @@ export interface RepairOptions extends CallOptions {
 export interface GetOptions extends RepairOptions, InSession {
   /** Reads one sibling, by its `version` in an earlier response. */
   readonly version?: string | undefined;
+  /** Reads the key as it was at this moment. Requires the bucket's history, and takes no `r`, `version` or `session`. */
+  readonly at?: Moment | undefined;
 }
 
 export interface WatchOptions extends RepairOptions {
@@ -91,6 +99,8 @@ export interface ListOptions extends CallOptions, InSession {
   readonly values?: boolean | undefined;
   /** Also returns each value's size, type and expiry, in the page's `metadata`. Not together with `values`. */
   readonly metadata?: boolean | undefined;
+  /** Lists the keys as they were at this moment. Requires the bucket's history, and selects only by `prefix`. */
+  readonly at?: Moment | undefined;
 }
 
 /** The options of `listKeys` and `listEntries`. */

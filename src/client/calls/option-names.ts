@@ -15,7 +15,7 @@ const PUT = [...DELETE, ...CONTENT, "ifAbsent", "lease"];
 const TOUCH = [...WRITE, "ttlSeconds"];
 const INCREMENT = [...WRITE, "by", "min", "max", "ttlSeconds"];
 const COUNT = ["r", "prefix", "start", "end", "limit"];
-const LIST_ENTRIES = [...COUNT, "reverse", "segment", "pageLimit", "cursor"];
+const LIST_ENTRIES = [...COUNT, "reverse", "segment", "pageLimit", "cursor", "at"];
 const CHANGES = [...REQUEST, "since", "prefix", "pageLimit", "values"];
 const QUORUMS = ["r", "w", "durability"];
 
@@ -29,7 +29,7 @@ const inBatch = (own: readonly string[]): OptionNames => ({
 });
 
 export const OPTIONS = {
-  get: onKeys(["r", "version"]),
+  get: onKeys(["r", "version", "at"]),
   put: onKeys([...PUT, "wait"]),
   delete: onKeys(DELETE),
   update: onKeys([...QUORUMS, ...CONTENT, "roundsMax"]),
@@ -45,6 +45,7 @@ export const OPTIONS = {
   repair: { own: [...CALL, "r"], shared: QUORUMS },
   explain: { own: CALL, shared: QUORUMS },
   changes: { own: [...CHANGES, "onStatus"] },
+  history: { own: [...CALL, "since", "values", "pageLimit", "cursor"], shared: QUORUMS },
   liveCopy: { own: ["prefix", "bytesMax", "staleMsMax", "onChange", "onStatus", "signal"] },
   changesPage: { own: [...CHANGES, "waitMs"] },
   // `checkBatchBucket` and the method's own arguments see to it that `bucket` misleads nobody.

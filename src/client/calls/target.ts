@@ -5,7 +5,7 @@ import { parseBucketName, parseKey } from "../../core/ids.ts";
 import { LIST_ENTRIES_MAX } from "../../core/listing/merge-pages.ts";
 import { isTextOrBytes, shown } from "../arguments.ts";
 import { textBytes } from "../text-bytes.ts";
-import type { ListOptions } from "./call-options.ts";
+import type { ListOptions, Moment } from "./call-options.ts";
 
 /** Path and query of a key. */
 export function targetOf(
@@ -50,6 +50,7 @@ export function listTargetOf(options: ListOptions): string {
     cursor: encodeURIComponent(cursor),
     r: encodeURIComponent(r),
   };
+  const at = momentText("at", options.at);
   const flags = (["reverse", "metadata", "values"] as const).filter(
     (name) => options[name] === true,
   );
@@ -59,10 +60,17 @@ export function listTargetOf(options: ListOptions): string {
     ...Object.entries(texts).filter(([, text]) => text !== ""),
     // An empty delimiter is sent too, so that the node rejects it.
     ...(delimiter === undefined ? [] : [["delimiter", percentText(keyBytes(delimiter))]]),
+    ...(at === undefined ? [] : [["at", encodeURIComponent(at)]]),
     ...flags.map((name) => [name, ""]),
   ];
   const query = parameters.map((parameter) => parameter.join("=")).join("&");
   return `/v1/kv/${parseBucketName(bucket)}/?${query}`;
+}
+
+export function momentText(option: string, moment: Moment | undefined): string | undefined {
+  if (moment === undefined || typeof moment === "string") return moment;
+  if (moment instanceof Date && !Number.isNaN(moment.getTime())) return moment.toISOString();
+  throw new TypeError(`the option ${option} takes a valid Date or a string, not ${shown(moment)}`);
 }
 
 export function percentText(bytes: Uint8Array): string {

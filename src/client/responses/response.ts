@@ -140,6 +140,7 @@ function dataOf(problem: ReadonlyMap<string, unknown>): ErrorData {
   const retryAfterMs = numberOf(problem.get("retryAfterMs"));
   const siblings = textsOf(problem.get("siblings"));
   const etag = textOf(problem.get("etag"));
+  const earliest = textOf(problem.get("earliest"));
   const index = numberOf(problem.get("index"));
   const value = problem.get("value");
   const expiresAt = Date.parse(textOf(problem.get("expiresAt")) ?? "");
@@ -153,6 +154,7 @@ function dataOf(problem: ReadonlyMap<string, unknown>): ErrorData {
     ...(problem.get("deleted") === true && { deleted: true }),
     ...(siblings !== undefined && { siblings }),
     ...(etag !== undefined && { etag }),
+    ...(earliest !== undefined && { earliest }),
     ...(index !== undefined && { index }),
     ...(typeof value === "number" && { value }),
     ...(!Number.isNaN(expiresAt) && { expiresAt }),

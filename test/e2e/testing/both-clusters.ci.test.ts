@@ -12,7 +12,7 @@ const { simulate, startTestCluster } =
 type Body = (cluster: Testing.Cluster) => Promise<void>;
 
 const IDS = ["n1", "n2", "n3"];
-const OPTIONS = { antiEntropy: false, buckets: { strong: { mode: "strong" } } } as const;
+const OPTIONS = { antiEntropy: false, buckets: { strong: { mode: "strong" }, config: { historySeconds: 3_600 } } } as const;
 const shared = await startTestCluster(OPTIONS);
 afterAll(() => shared.close());
 
@@ -30,6 +30,17 @@ describe.each<[string, (body: Body) => Promise<void>]>([
       await cluster.recover();
       expect(await cluster.replicas("sync")).toEqual({ n1: ["1"], n2: ["1"], n3: ["1"] });
       expect(await cluster.replicas("async")).toEqual({ n1: [], n2: [], n3: ["1"] });
+    }));
+
+  test("a bucket's history follows the cluster's time", () =>
+    run(async (cluster) => {
+      const { client } = cluster;
+      const bucket = "config";
+      await client.put("k", "old", { bucket });
+      await cluster.advanceTime(20 * 60_000);
+      await client.put("k", "new", { bucket });
+      expect((await client.get("k", { bucket, at: "10m ago" })).text()).toBe("old");
+      expect(await Array.fromAsync(client.history("k", { bucket }))).toHaveLength(2);
     }));
 
   test("a wiped node has nothing, and resyncs once it runs", () =>
