@@ -21,6 +21,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, Group>> = {
     import: async () => (await import("./commands/import.ts")).addImport,
     export: async () => (await import("./commands/export.ts")).addExport,
   },
+  "History:": {
+    history: async () => (await import("./commands/history/history.ts")).addHistory,
+    rollback: async () => (await import("./commands/history/rollback.ts")).addRollback,
+    "purge-history": async () => (await import("./commands/history/purge.ts")).addPurgeHistory,
+  },
   "Locks and discovery:": {
     lock: async () => (await import("./commands/leases/lock.ts")).addLock,
     elect: async () => (await import("./commands/leases/elect.ts")).addElect,

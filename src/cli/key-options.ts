@@ -1,4 +1,4 @@
-import { Argument, InvalidArgumentError, Option } from "commander";
+import { Argument, InvalidArgumentError, Option, type Command } from "commander";
 import type { QuorumChoice } from "../client/calls/call-options.ts";
 import type { Durability } from "../core/buckets/bucket.ts";
 import { fromBase64url, utf8 } from "../core/encoding/bytes.ts";
@@ -174,6 +174,16 @@ export function ttlOrNone(text: string): number | "none" {
 export function givenOnce(text: string, earlier: string | undefined): string {
   if (earlier === undefined) return text;
   throw new InvalidArgumentError("The option can be given only once.");
+}
+
+/** Whether a value is one of the command's options, also with its value attached, as in `--bucket=logs` and `-blogs`. */
+export function isOption(text: string, command: Command | null): boolean {
+  if (command === null) return false;
+  const [name] = text.split("=");
+  return (
+    command.options.some(({ long, short }) => name === long || (short && text.startsWith(short))) ||
+    isOption(text, command.parent)
+  );
 }
 
 export function flagParser<T>(parse: (text: string) => T): (text: string) => T {

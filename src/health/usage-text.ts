@@ -28,6 +28,11 @@ export function usageCells(figures: UsageFigures | undefined): readonly [string,
   ];
 }
 
+/** The size of a bucket's history; a dash if it has none. */
+export function historyText(bucket: BucketUsage | undefined): string {
+  return bucket?.historyBytes ? sizeText(bucket.historyBytes) : "-";
+}
+
 /** `45% of 1.0 GiB`; a dash without a quota. */
 export function quotaText(bucket: BucketUsage | undefined): string {
   if (bucket?.quota === undefined) return "-";

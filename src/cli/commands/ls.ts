@@ -6,6 +6,7 @@ import { base64url } from "../../core/encoding/bytes.ts";
 import { orderOf } from "../../core/listing/key-range.ts";
 import { LIST_LIMIT_MAX } from "../../ports/operations.ts";
 import { CliError, EXIT } from "../exit-code.ts";
+import { momentOption } from "../history/options.ts";
 import { openClient } from "../open-client.ts";
 import {
   addBucketOptions,
@@ -33,6 +34,7 @@ interface LsFlags extends KeyFlags {
   readonly long?: boolean;
   readonly count?: boolean;
   readonly r?: QuorumChoice;
+  readonly at?: string;
 }
 
 interface Listed {
@@ -40,6 +42,8 @@ interface Listed {
   readonly metadata?: KeyMetadata | undefined;
   readonly isFolder?: boolean;
 }
+
+const NOT_WITH_AT = ["delimiter", "start", "end", "reverse", "count", "r"];
 
 export function addLs(program: KvCommand, shell: Shell): void {
   const command = program
@@ -66,6 +70,9 @@ export function addLs(program: KvCommand, shell: Shell): void {
         "long",
         "reverse",
       ]),
+    )
+    .addOption(
+      momentOption("--at", "list the keys that existed at this time").conflicts(NOT_WITH_AT),
     );
   addReadQuorum(addBucketOptions(command))
     .addOption(
@@ -82,6 +89,7 @@ export function addLs(program: KvCommand, shell: Shell): void {
       "kv ls user/42/ --reverse --limit 10",
       "kv ls photos/ --delimiter /",
       "kv ls --long",
+      'kv ls app/ -b config --at "10m ago"',
       "kv ls user/ --count",
       "kv ls --start a --end n -o jsonl > keys.jsonl && kv export copy.jsonl --keys keys.jsonl",
     );
@@ -153,11 +161,11 @@ function itemsOf(
 }
 
 function optionsOf(flags: LsFlags): ListOptions {
-  const { keyEncoding, long, r, reverse, timeout } = flags;
+  const { at, keyEncoding, long, r, reverse, timeout } = flags;
   const [delimiter, start, end] = [flags.delimiter, flags.start, flags.end].map((text) =>
     text === undefined ? undefined : keyOf(text, keyEncoding),
   );
-  return { delimiter, start, end, reverse, r, metadata: long, timeoutMs: timeout };
+  return { at, delimiter, start, end, reverse, r, metadata: long, timeoutMs: timeout };
 }
 
 /** A value's size, TTL and type. The widths are fixed, because a listing is printed page by page. */

@@ -167,8 +167,8 @@ export class RowClient implements AsyncDisposable {
     return result === undefined ? written : { ...written, attempts: written.attempts + 1 };
   }
 
-  /** For calls about whole buckets. */
-  get lookups(): Pick<KvClient, "admin" | "list"> {
+  /** For the calls that are never batched. */
+  get lookups(): Pick<KvClient, "admin" | "get" | "history" | "historyPage" | "list"> {
     return this.#client;
   }
 

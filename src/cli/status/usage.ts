@@ -1,7 +1,7 @@
 import type { RequestOptions } from "../../client/calls/call-options.ts";
 import type { ClusterUsage, KvClient } from "../../client/client.ts";
 import { KvError } from "../../core/errors.ts";
-import { quotaText, usageCaveats, usageCells } from "../../health/usage-text.ts";
+import { historyText, quotaText, usageCaveats, usageCells } from "../../health/usage-text.ts";
 import type { Output } from "../output/output.ts";
 import type { BucketUsage } from "../../core/usage/cluster-usage.ts";
 
@@ -10,14 +10,21 @@ const BUCKETS_SHOWN_MAX = 10;
 
 export const USAGE_HEAD = ["KEYS (EST.)", "SIZE (EST.)", "TOMBSTONES (EST.)"] as const;
 
-/** A table column that exists only if some bucket has a quota. */
-export function quotaColumn({ buckets }: ClusterUsage): {
+/** The table columns that exist only if some bucket has a quota, or a history. */
+export function optionalColumns({ buckets }: ClusterUsage): {
   readonly head: readonly string[];
   readonly cells: (bucket: BucketUsage | undefined) => readonly string[];
 } {
-  return buckets.some(({ quota }) => quota !== undefined)
-    ? { head: ["QUOTA USED"], cells: (bucket) => [quotaText(bucket)] }
-    : { head: [], cells: () => [] };
+  const columns = [
+    ...(buckets.some(({ historyBytes }) => historyBytes)
+      ? [["HISTORY (EST.)", historyText] as const]
+      : []),
+    ...(buckets.some(({ quota }) => quota) ? [["QUOTA USED", quotaText] as const] : []),
+  ];
+  return {
+    head: columns.map(([title]) => title),
+    cells: (bucket) => columns.map(([, textOf]) => textOf(bucket)),
+  };
 }
 
 export function usageIfAvailable(
@@ -42,14 +49,14 @@ export async function ifAvailable<T>(
 }
 
 export async function printUsage(output: Output, usage: ClusterUsage): Promise<void> {
-  const quota = quotaColumn(usage);
+  const optional = optionalColumns(usage);
   const largest = usage.buckets
-    .toSorted((a, b) => (b.bytes ?? 0) - (a.bytes ?? 0))
+    .toSorted((a, b) => sizeOf(b) - sizeOf(a))
     .slice(0, BUCKETS_SHOWN_MAX);
   await output.data("\n");
   await output.table(
-    ["BUCKET", ...USAGE_HEAD, ...quota.head],
-    largest.map((bucket) => [bucket.name, ...usageCells(bucket), ...quota.cells(bucket)]),
+    ["BUCKET", ...USAGE_HEAD, ...optional.head],
+    largest.map((bucket) => [bucket.name, ...usageCells(bucket), ...optional.cells(bucket)]),
   );
   const more = usage.buckets.length - largest.length;
   if (more > 0) await output.data(`and ${more} more: see \`kv bucket ls\`\n`);
@@ -59,4 +66,8 @@ export async function printUsage(output: Output, usage: ClusterUsage): Promise<v
     usage.nodes.map((node) => [node.node, ...usageCells(node)]),
   );
   for (const caveat of usageCaveats(usage)) await output.data(`${output.plain(caveat)}\n`);
+}
+
+function sizeOf({ bytes, historyBytes }: BucketUsage): number {
+  return (bytes ?? 0) + (historyBytes ?? 0);
 }

@@ -8,8 +8,10 @@ import { temporaryFolder } from "../../support/temporary-folder.ts";
 type Endpoint = Pick<ClusterNode, "url">;
 
 /** A users file with the operator `ada` and the writer `shop`, and their tokens. */
-export async function usersFile(): Promise<Record<"ada" | "file" | "shop", string>> {
-  const file = join(temporaryFolder(), "users.json");
+export async function usersFile(
+  folder = temporaryFolder(),
+): Promise<Record<"ada" | "file" | "shop", string>> {
+  const file = join(folder, "users.json");
   const add = (name: string, role: string) =>
     printed(kv(["user", "add", name, "--role", role, "--users", file]));
   return { file, ada: await add("ada", "operator"), shop: await add("shop", "writer") };

@@ -60,6 +60,8 @@ const EXPECTED: Readonly<Record<ErrorCode, number>> = {
   "cursor-invalid": 2,
   "changes-off": 4,
   "cursor-too-old": 4,
+  "history-off": 4,
+  "history-not-covered": 4,
   "session-invalid": 2,
   "context-required": 4,
   "context-too-large": 4,

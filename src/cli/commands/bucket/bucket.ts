@@ -1,4 +1,4 @@
-import { Option, type Command } from "commander";
+import { InvalidArgumentError, Option, type Command } from "commander";
 import type { RequestOptions } from "../../../client/calls/call-options.ts";
 import { hasProperty, PROPERTIES } from "../../../core/buckets/bucket-properties.ts";
 import { byteSize, byteSizeText } from "../../../core/config/byte-size.ts";
@@ -8,6 +8,7 @@ import type {
   BucketSettings,
   KvClient,
 } from "../../../client/client.ts";
+import { durationMsOf, exactDurationText } from "../../../core/config/duration.ts";
 import { flagOf } from "../../../core/config/config.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { PLAN_CONTINUES, sentChange, withConsequence } from "../../interrupted-change.ts";
@@ -30,7 +31,7 @@ import {
 } from "../../plan/make.ts";
 import { addBucketRestore } from "./bucket-restore.ts";
 import { usageCaveats, usageCells } from "../../../health/usage-text.ts";
-import { quotaColumn, USAGE_HEAD, usageIfAvailable } from "../../status/usage.ts";
+import { optionalColumns, USAGE_HEAD, usageIfAvailable } from "../../status/usage.ts";
 import { quorumChangeNotes } from "../../../health/plans/quorum-changes.ts";
 import { newestOf } from "../../../health/progress.ts";
 import { queryProgress } from "../../status/wait-for-rebalance.ts";
@@ -39,7 +40,7 @@ import { warnOfGrants } from "../../users/bucket-grants.ts";
 type Name = keyof typeof PROPERTIES;
 const NAMES = Object.keys(PROPERTIES) as readonly Name[];
 
-type BucketFlags = ChangeFlags & Partial<Record<Name, string>>;
+type BucketFlags = ChangeFlags & Partial<Record<Name | "history", string>>;
 
 export function addBucketCommands(program: KvCommand, shell: Shell): void {
   const group = program
@@ -82,11 +83,16 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell): void {
     // The HTTP API takes no units.
     if (size)
       option.argParser(flagParser((text) => (text === "none" ? text : `${byteSize(size)(text)}`)));
-    option.hideHelp(!isNew && fixed === true && name !== "n");
+    option.hideHelp((!isNew && fixed === true && name !== "n") || name === "historySeconds");
     // For completion and help only: `choices()` would reject values that the nodes should validate.
     if (choices !== undefined) option.argChoices = [...choices];
     command.addOption(option);
   }
+  command.addOption(
+    new Option("--history <DURATION>", `${PROPERTIES.historySeconds.doc}; such as 90m or 7d`)
+      .argParser(historySecondsText)
+      .conflicts("historySeconds"),
+  );
   if (!isNew) {
     command
       .option("--dry-run", "with --n: change nothing; show what each member would store and copy")
@@ -157,14 +163,14 @@ function addList(group: KvCommand, shell: Shell): void {
     await output.list(list, list.buckets, async () => {
       const usage = await usageIfAvailable(client, options);
       if (usage === undefined) return output.table(HEAD, list.buckets.map(row));
-      const quota = quotaColumn(usage);
+      const optional = optionalColumns(usage);
       const sizes = new Map(usage.buckets.map((bucket) => [bucket.name, bucket]));
       await output.table(
-        [...HEAD, ...USAGE_HEAD.slice(0, 2), ...quota.head],
+        [...HEAD, ...USAGE_HEAD.slice(0, 2), ...optional.head],
         list.buckets.map((bucket) => [
           ...row(bucket),
           ...usageCells(sizes.get(bucket.name)).slice(0, 2),
-          ...quota.cells(sizes.get(bucket.name)),
+          ...optional.cells(sizes.get(bucket.name)),
         ]),
       );
       for (const caveat of usageCaveats(usage)) await output.note(caveat);
@@ -192,10 +198,13 @@ function addShow(group: KvCommand, shell: Shell): void {
     const usage = output.forPrograms ? undefined : await usageIfAvailable(client, options);
     if (usage === undefined) return EXIT.ok;
     await output.data("\n");
-    const [size, quota] = [usage.buckets.find((one) => one.name === name), quotaColumn(usage)];
+    const [size, optional] = [
+      usage.buckets.find((one) => one.name === name),
+      optionalColumns(usage),
+    ];
     await output.table(
-      [...USAGE_HEAD, ...quota.head],
-      [[...usageCells(size), ...quota.cells(size)]],
+      [...USAGE_HEAD, ...optional.head],
+      [[...usageCells(size), ...optional.cells(size)]],
     );
     for (const caveat of usageCaveats(usage)) await output.note(caveat);
     return EXIT.ok;
@@ -245,7 +254,7 @@ async function noteQuorumChanges(
 /** Converts the flags to their JSON types. The nodes validate the values. */
 function propertiesFrom(flags: BucketFlags): BucketSettings {
   const properties = NAMES.flatMap((name): [string, unknown][] => {
-    const text = flags[name];
+    const text = name === "historySeconds" ? (flags.history ?? flags[name]) : flags[name];
     if (text === undefined) return [];
     if (text === "none") return [[name, null]];
     const isNumber = PROPERTIES[name].json === "number" && /^-?\d+(\.\d+)?$/.test(text);
@@ -254,8 +263,19 @@ function propertiesFrom(flags: BucketFlags): BucketSettings {
   return Object.fromEntries(properties) as BucketSettings;
 }
 
+function historySecondsText(text: string): string {
+  if (text === "none") return text;
+  const ms = durationMsOf(text);
+  if (ms !== undefined) return String(Math.ceil(ms / 1_000));
+  throw new InvalidArgumentError(
+    "It must be a duration with its unit, such as 90m, 12h or 7d, or none.",
+  );
+}
+
 const HEAD =
-  "BUCKET|MODE|N|R|W|DURABILITY|READ REPAIR|TTL|VALUE MAX|CHANGES|PARTITION SEGMENTS".split("|");
+  "BUCKET|MODE|N|R|W|DURABILITY|READ REPAIR|TTL|VALUE MAX|CHANGES|HISTORY|PARTITION SEGMENTS".split(
+    "|",
+  );
 
 function row(bucket: Bucket): readonly string[] {
   const { name, mode, n, r, w, durability, readRepair, ttlSeconds, valueBytesMax } = bucket;
@@ -272,6 +292,7 @@ function row(bucket: Bucket): readonly string[] {
     ttl,
     byteSizeText(valueBytesMax),
     bucket.changes,
+    bucket.historySeconds ? exactDurationText(1_000 * bucket.historySeconds) : "-",
     segments,
   ];
 }
@@ -296,6 +317,7 @@ const SET_EXAMPLES = [
   "kv bucket set sessions --ttl-seconds 7200",
   "kv bucket set carts --r 1 --w 3            # switches once that is safe",
   "kv bucket set logs --quota-bytes 10GB",
+  "kv bucket set config --history 7d          # keeps earlier versions, for kv rollback",
   "kv bucket set carts --n 5 --dry-run        # shows what that moves",
   "kv bucket set sessions --ttl-seconds none  # what is written from now on does not expire",
 ];

@@ -4,7 +4,7 @@ import type { DeletePrefixProgress } from "../../../client/client.ts";
 import { compareBytes } from "../../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../../core/errors.ts";
 import { CliError, EXIT, exitCodeOf } from "../../exit-code.ts";
-import { keyOf, type WriteFlags } from "../../key-options.ts";
+import { isOption, keyOf, type WriteFlags } from "../../key-options.ts";
 import { openClient } from "../../open-client.ts";
 import { keyName } from "../../output/json-bytes.ts";
 import type { Output, Terminal } from "../../output/output.ts";
@@ -100,16 +100,6 @@ function selectionOf(command: Command): Selection {
     throw new CliError(EXIT.usage, `--start ${keyName(start)} is after --end ${keyName(end)}`);
   }
   return { prefix, start, end };
-}
-
-/** Also with its value attached, as in `--bucket=logs` and `-blogs`. */
-function isOption(text: string, command: Command | null): boolean {
-  if (command === null) return false;
-  const [name] = text.split("=");
-  return (
-    command.options.some(({ long, short }) => name === long || (short && text.startsWith(short))) ||
-    isOption(text, command.parent)
-  );
 }
 
 function describe({ prefix, start, end }: Selection): string {

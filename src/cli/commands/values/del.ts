@@ -20,8 +20,9 @@ const DESCRIPTION = `Deletes a key, and succeeds even if it has no value. In a s
 reads the key and deletes those values, unless you give --causal-context.
 
 --prefix, --start, --end and --all delete many keys, but keep held locks. Only
-kv backup restore --prefix can undo this, so preview it with --dry-run. It is
-not atomic: after an error, run it again.`;
+kv rollback, in a bucket with a history, or kv backup restore --prefix can undo
+this, so preview it with --dry-run. It is not atomic: after an error, run it
+again.`;
 
 const OF_ONE_KEY = ["writeId", "ifMatch", "causalContext"];
 
@@ -43,7 +44,7 @@ export function addDel(program: KvCommand, shell: Shell): void {
   command
     .option("--dry-run", "for many keys: delete nothing, and count them")
     .option("--include-leases", "for many keys: also those of put --lease, but not of kv lock")
-    .option("--yes", "for many keys: confirm; only a backup can undo this")
+    .option("--yes", "for many keys: confirm; only a history or a backup can undo this")
     .option(
       "-r <COUNT>",
       "for many keys, except in strong buckets: replicas to list (default: max(r, n - w + 1); if unknown, all or else a majority)",

@@ -6,6 +6,7 @@ import { utf8Text, utf8 } from "../../../core/encoding/bytes.ts";
 import { KvError } from "../../../core/errors.ts";
 import { LIST_LIMIT_MAX } from "../../../ports/operations.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
+import { momentOption } from "../../history/options.ts";
 import { ListPrinter } from "../../listing/list-printer.ts";
 import { PlainNames } from "../../listing/plain-names.ts";
 import { PlainValues } from "../../listing/plain-values.ts";
@@ -33,6 +34,7 @@ interface GetFlags extends KeyFlags {
   readonly sibling?: string;
   readonly prefix?: string;
   readonly limit?: number;
+  readonly at?: string;
 }
 
 export function addGet(program: KvCommand, shell: Shell): void {
@@ -48,6 +50,7 @@ export function addGet(program: KvCommand, shell: Shell): void {
     .option("--prefix <TEXT>", "print all keys that begin with this text, with their values")
     .option("--limit <COUNT>", "with --prefix: print at most this many keys", wholeNumber)
     .option("--sibling <VERSION>", "print only the sibling with this version, as listed by -o json")
+    .addOption(momentOption("--at", "print what it was at this time").conflicts(["r", "sibling"]))
     .examples(
       "kv get greeting",
       "kv get logo > logo.png",
@@ -55,6 +58,7 @@ export function addGet(program: KvCommand, shell: Shell): void {
       "kv get greeting -r all           # read from every replica",
       "kv get cart -b carts -o json     # its siblings, and the context for a put that merges them",
       "kv get --prefix user/ -o jsonl",
+      'kv get app/limit -b config --at "10m ago"',
     );
   command.run(async (output, text: string | undefined, _flags: unknown, self: Command) => {
     const flags = self.optsWithGlobals<GetFlags>();
@@ -65,10 +69,10 @@ export function addGet(program: KvCommand, shell: Shell): void {
       return await getMany({ ...flags, prefix }, { client, output, signal: shell.signal });
     }
     const key = keyOf(text, flags.keyEncoding);
-    const { bucket, r, timeout, sibling } = flags;
+    const { bucket, r, timeout, sibling, at } = flags;
     await using client = await openClient(flags);
     const limits = { timeoutMs: timeout, signal: shell.signal };
-    const reading = await client.get(key, { bucket, r, version: sibling, ...limits });
+    const reading = await client.get(key, { bucket, r, version: sibling, at, ...limits });
     const { forPrograms } = output;
     const printJson = () => output.json({ bucket, ...keyFields(key), ...readingJson(reading) });
     switch (reading.kind) {
@@ -133,11 +137,12 @@ interface GetManyFlags extends KeyFlags {
   readonly prefix: string;
   readonly limit?: number;
   readonly r?: QuorumChoice;
+  readonly at?: string;
 }
 
 /** Prints all keys that begin with a prefix, each with its value. */
 async function getMany(
-  { bucket, prefix, keyEncoding, limit = Infinity, r, timeout }: GetManyFlags,
+  { bucket, prefix, keyEncoding, limit = Infinity, r, at, timeout }: GetManyFlags,
   { client, output, signal }: { client: KvClient; output: Output; signal: AbortSignal },
 ): Promise<number> {
   const [names, values] = [new PlainNames(), new PlainValues()];
@@ -153,6 +158,7 @@ async function getMany(
     bucket,
     prefix: keyOf(prefix, keyEncoding),
     r,
+    at,
     pageLimit: Math.min(left, LIST_LIMIT_MAX),
     timeoutMs: timeout,
     signal,

@@ -20,9 +20,9 @@ test("kv bucket ls and show omit properties that do not apply to the bucket's mo
   }));
   const env = { KV_ENDPOINTS: node.url };
   expect((await kv(["bucket", "ls"], { env })).stdout.toString().split("\n")).toEqual([
-    "BUCKET   MODE    N  R  W  DURABILITY  READ REPAIR  TTL  VALUE MAX  CHANGES  PARTITION SEGMENTS",
-    "default  lww     3  2  2  sync        blocking     -    1MiB       off      -",
-    "locks    strong  3  -  -  -           -            -    1MiB       off      2",
+    "BUCKET   MODE    N  R  W  DURABILITY  READ REPAIR  TTL  VALUE MAX  CHANGES  HISTORY  PARTITION SEGMENTS",
+    "default  lww     3  2  2  sync        blocking     -    1MiB       off      -        -",
+    "locks    strong  3  -  -  -           -            -    1MiB       off      -        2",
     "",
   ]);
   const shown = (await kv(["bucket", "show", "locks"], { env })).stdout.toString();
