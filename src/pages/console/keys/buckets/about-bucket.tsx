@@ -1,5 +1,5 @@
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
-import { quotaText, usageCells } from "../../../../health/usage-text.ts";
+import { historyText, quotaText, usageCells } from "../../../../health/usage-text.ts";
 import { Card } from "../../../parts/card.tsx";
 import { linkTo } from "../../navigation/place.ts";
 import { UsageCaveats } from "../../node/usage-caveats.tsx";
@@ -11,7 +11,7 @@ import { modeText, quorumText } from "./format.ts";
 
 /** The bucket summary, shown until the user selects a key. */
 export function AboutBucket({ bucket }: { bucket: Bucket }) {
-  const { name, mode, ttlSeconds, valueBytesMax, changes } = bucket;
+  const { name, mode, ttlSeconds, valueBytesMax, changes, historySeconds } = bucket;
   const usage = useUsage();
   const figures = usage?.buckets.find((one) => one.name === name);
   const [keys, size, tombstones] = usageCells(figures);
@@ -33,6 +33,8 @@ export function AboutBucket({ bucket }: { bucket: Bucket }) {
             ["Default TTL", ttlSeconds === null ? "none" : spanText(ttlSeconds * 1_000)],
             ["Max value size", sizeText(valueBytesMax)],
             ["Change feed", changes === "on" ? "on" : "off"],
+            ["History", historySeconds ? spanText(historySeconds * 1_000) : "off"],
+            ...(historySeconds ? [["History size (estimate)", historyText(figures)] as const] : []),
           ]}
         />
         <UsageCaveats usage={usage} />

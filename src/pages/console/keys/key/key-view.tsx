@@ -1,5 +1,6 @@
 import "./key-view.css";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
+import { KeyHistory } from "../history/key-history.tsx";
 import { KeyLock } from "../lock/key-lock.tsx";
 import type { ByteText } from "../names/byte-text.ts";
 import { labelOf } from "../names/label.ts";
@@ -11,6 +12,7 @@ import { linkToPane } from "../names/here.ts";
 
 const TABS: readonly (readonly [pane: Pane, title: string])[] = [
   ["value", "Value"],
+  ["history", "History"],
   ["replicas", "Replicas"],
   ["lock", "Lock"],
 ];
@@ -22,10 +24,12 @@ interface KeyViewProps {
 }
 
 export function KeyView({ bucket, keyName, pane: wanted }: KeyViewProps) {
-  const tabs = TABS.filter(
-    ([tab]) =>
-      (tab !== "lock" || bucket.mode === "strong") && (tab !== "replicas" || isOperator.value),
-  );
+  const isHidden: Partial<Record<Pane, boolean>> = {
+    history: !bucket.historySeconds,
+    lock: bucket.mode !== "strong",
+    replicas: !isOperator.value,
+  };
+  const tabs = TABS.filter(([tab]) => isHidden[tab] !== true);
   const pane = tabs.some(([tab]) => tab === wanted) ? wanted : "value";
   return (
     <section class="card key-view" aria-label={`Key ${labelOf(keyName)}`}>
@@ -42,6 +46,7 @@ export function KeyView({ bucket, keyName, pane: wanted }: KeyViewProps) {
         ))}
       </nav>
       {pane === "value" && <KeyValue bucket={bucket} keyName={keyName} />}
+      {pane === "history" && <KeyHistory bucket={bucket} keyName={keyName} />}
       {pane === "replicas" && <Replicas bucket={bucket.name} keyName={keyName} />}
       {pane === "lock" && <KeyLock address={{ bucket: bucket.name, key: keyName }} />}
     </section>

@@ -2,7 +2,7 @@ import { fromPercent, percentOf, type ByteText, byteText, textOf } from "./byte-
 import { foldersOf, separatorOf, SEPARATORS, type Separator } from "../browse/separator.ts";
 
 /** The panes that can be open beside the key list. */
-const PANES = ["value", "replicas", "lock", "changes", "new"] as const;
+const PANES = ["value", "history", "replicas", "lock", "changes", "new"] as const;
 export type Pane = (typeof PANES)[number];
 
 /**

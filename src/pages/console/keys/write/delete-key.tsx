@@ -32,7 +32,9 @@ export function DeleteKey({ bucket, keyName, seen, onDone, onClose }: DeleteKeyP
       <p>
         {mode === "siblings"
           ? "This deletes the values shown. Concurrent writes by other clients are kept."
-          : "This cannot be undone."}
+          : bucket.historySeconds
+            ? "You can restore it from the History tab."
+            : "This cannot be undone."}
       </p>
     </Dialog>
   );
