@@ -52,7 +52,7 @@ test.skipIf(!needs("curl") || !needs("nginx") || !needs("openssl"))(
 
     const cwd = temporaryFolder();
     for (const name of ["kv", "dist", "bench"]) symlinkSync(join(PROJECT, name), join(cwd, name));
-    const client = {
+    const client: Record<string, string> = {
       KV_ENDPOINTS: `127.0.0.1:${port}`,
       KV_TIMEOUT: "30000",
       no_proxy: "127.0.0.1",
@@ -80,6 +80,13 @@ test.skipIf(!needs("curl") || !needs("nginx") || !needs("openssl"))(
         expect(exitCode, `${line}\n${output}${stderr}`).toBe(EXIT_CODES.get(command) ?? 0);
         return output;
       };
+      // Each line has its own shell, so a variable is passed on through the environment.
+      const [, variable] = /\b(\w+)=\$\(/.exec(command) ?? [];
+      if (variable !== undefined && !command.startsWith("(")) {
+        const { stdout } = await shell(`${command}; printf %s "$${variable}"`, client).ended;
+        client[variable] = stdout.toString();
+        continue;
+      }
       if (!REPEATABLE.test(command)) {
         await run();
         continue;

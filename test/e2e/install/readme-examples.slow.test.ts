@@ -19,6 +19,7 @@ const PAGES = [
   "docs/build/read-and-write.md",
   "docs/build/retries.md",
   "docs/build/transactions.md",
+  "docs/operate/history.md",
 ];
 
 test("the TypeScript snippets of the README and the manual compile and print what their comments say", async () => {
