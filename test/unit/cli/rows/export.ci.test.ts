@@ -262,10 +262,12 @@ describe("kv export", () => {
   );
 
   test("stops when reads repeatedly fail to reach a quorum", async () => {
-    await using node = await FakeNode.open(withReadiness(() => problem("read-unavailable")));
+    // Longer than the timeout, so no read is retried, and none times out.
+    const refusal = problem("read-unavailable", { retryAfterMs: 600_000 });
+    await using node = await FakeNode.open(withReadiness(() => refusal));
     const keys = join(folder, "keys.jsonl");
     await writeFile(keys, rows(1_000));
-    const argv = ["export", file, "--keys", keys, "-e", node.url, "--timeout", "500"];
+    const argv = ["export", file, "--keys", keys, "-e", node.url];
     const result = await kv([...argv, "--concurrency", "8"]);
     expect(result.exitCode).toBe(5);
     expect(result.stderr).toMatch(/stopped before the end: Too few replicas.*; the remaining keys/);

@@ -283,10 +283,11 @@ describe("kv import", () => {
   });
 
   test("stops when writes repeatedly fail to reach a quorum", async () => {
-    await using node = await FakeNode.open(importTarget(() => problem("write-unavailable")));
+    // Longer than the timeout, so no write is retried. A retry that the timeout cuts off has an unknown outcome.
+    const refusal = problem("write-unavailable", { retryAfterMs: 600_000 });
+    await using node = await FakeNode.open(importTarget(() => refusal));
     await writeFile(file, rows(1_000));
-    const argv = ["import", file, "-e", node.url, "--timeout", "500", "--concurrency", "8"];
-    const result = await kv(argv);
+    const result = await kv(["import", file, "-e", node.url, "--concurrency", "8"]);
     expect(result.exitCode).toBe(5);
     expect(result.stderr).toContain("stopped before the end: Too few replicas");
     // How many rows were in flight by then varies. The rest of the 1,000 is not tried.
