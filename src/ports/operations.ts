@@ -180,6 +180,8 @@ export interface ListRequest extends Traced, KeySelection {
   readonly withValues?: boolean | undefined;
   /** Whether to return the size, type and expiry of each value. Not together with `withValues`. */
   readonly withMetadata?: boolean | undefined;
+  /** For the first page of a whole bucket: end it at the lowest possible key, with a cursor to the rest. */
+  readonly onlyCursor?: boolean | undefined;
 }
 
 export const LIST_LIMIT_MAX = 1_000;

@@ -1,5 +1,6 @@
 import { exhaustiveR } from "../../core/buckets/quorum-transition.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
+import { parseKey } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { CursorTokens } from "../../core/listing/cursor-tokens.ts";
 import {
@@ -25,6 +26,9 @@ import { list, listHedging, type ListModules } from "./list.ts";
 const LISTS_MAX = 16;
 /** The same for range reads: listings that are confined to one partition, and so cost much less. */
 const RANGE_READS_MAX = 256;
+
+const LOWEST_KEY = parseKey(Uint8Array.of(0));
+const SECOND_LOWEST_KEY = parseKey(Uint8Array.of(0, 0));
 
 interface ListingsModules extends Omit<ListModules, "hedging"> {
   readonly admission: Admission;
@@ -130,7 +134,8 @@ export class Listings {
         mirror,
       };
       const { page, acked, work } = await list(plan, modules);
-      const { keys, folders, metadata, views, last } = page;
+      const { keys, folders, metadata, views } = page;
+      const last = page.last ?? (request.onlyCursor === true ? LOWEST_KEY : undefined);
       const quorum = { needed: r, acked, epoch: layout.epoch.number };
       return {
         keys,
@@ -151,7 +156,9 @@ export class Listings {
     const { bucket, cursor } = request;
     const partitionSegments = config.buckets.get(bucket)?.partitionSegments;
     const last = cursor === undefined ? undefined : this.#modules.cursors.parse(request, cursor);
-    return remainingRange({ bucket, partitionSegments }, request, last);
+    const selection =
+      request.onlyCursor === true ? { ...request, end: SECOND_LOWEST_KEY } : request;
+    return remainingRange({ bucket, partitionSegments }, selection, last);
   }
 }
 

@@ -32,7 +32,8 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
   checkKvHeaders(request);
   rejectConditionalHeaders(request, "read");
   const parameters = parseQuery(query, "list");
-  checkIsListing(request, query);
+  const onlyCursor = mayBeRead(query);
+  if (onlyCursor) checkIsOlderClient(request, query);
   const {
     cursor,
     delimiter,
@@ -73,6 +74,7 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
     session: sessionOf(request),
     withValues,
     withMetadata,
+    onlyCursor,
   };
   const page = await shedder.run(exchange, {
     kind: "list",
@@ -100,11 +102,14 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
  * that looks up a session id from a cookie must not get all session ids. So a listing needs a parameter that no read
  * takes.
  */
-function checkIsListing(request: Exchange["request"], query: string): void {
-  const names = [...new URLSearchParams(query).keys()];
+function mayBeRead(query: string): boolean {
   const ofReads: readonly string[] = KEY_OPERATIONS.get.query;
-  if (names.some((name) => !ofReads.includes(name))) return;
-  if (names.includes("timeout") && mayBeOlderClient(request)) return;
+  return new URLSearchParams(query).keys().every((name) => ofReads.includes(name));
+}
+
+/** A read can look exactly like that client's first page, so the page has only a cursor, which no read would follow. */
+function checkIsOlderClient(request: Exchange["request"], query: string): void {
+  if (new URLSearchParams(query).has("timeout") && mayBeOlderClient(request)) return;
   throw new KvError("key-invalid", "the path has no key; to list the bucket, add ?prefix=");
 }
 

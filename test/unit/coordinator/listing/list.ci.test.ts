@@ -62,6 +62,15 @@ describe("a listing (N=3 R=W=2)", () => {
     }
   });
 
+  test("a first page with only a cursor leads to every key", async () => {
+    const cluster = await VirtualCluster.open();
+    await putAll(cluster, ["\0\0", "a"]);
+    const first = await cluster.run(cluster.node(1).list({ onlyCursor: true }));
+    const second = await cluster.run(cluster.node(2).list({ cursor: first.cursor }));
+    expect([keysOf(first), typeof first.cursor]).toEqual([[], "string"]);
+    expect([keysOf(second), second.cursor]).toEqual([["\0\0", "a"], undefined]);
+  });
+
   test("filters by prefix, and rejects a cursor from another prefix", async () => {
     const cluster = await VirtualCluster.open();
     await putAll(cluster, ["a", "b", "b/1", "b/2", "c"]);

@@ -222,6 +222,7 @@ describe("GET /v1/kv/{bucket}/", () => {
     expect(await Promise.all(["?r=2&timeout=500", "?r=2", ""].map(statusOf))).toEqual([
       200, 400, 400,
     ]);
+    expect(requests.map(({ onlyCursor }) => onlyCursor)).toEqual([false, true]);
   });
 
   test.each([
