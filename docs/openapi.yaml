@@ -69,6 +69,8 @@ paths:
 
         With `values`, each key comes with the value or siblings that a read would return, and keys that no longer
         have a value are omitted. The values in one page total at most 4 MiB, unless a single key has more.
+
+        With `count`, a page has the number of its keys instead of the keys. Add up the pages until `cursor` is null.
       parameters:
         - $ref: "#/components/parameters/Prefix"
         - $ref: "#/components/parameters/Delimiter"
@@ -81,6 +83,7 @@ paths:
         - $ref: "#/components/parameters/Cursor"
         - $ref: "#/components/parameters/Values"
         - $ref: "#/components/parameters/Metadata"
+        - $ref: "#/components/parameters/Count"
         - $ref: "#/components/parameters/R"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
@@ -114,6 +117,7 @@ paths:
         - $ref: "#/components/parameters/Cursor"
         - $ref: "#/components/parameters/Values"
         - $ref: "#/components/parameters/Metadata"
+        - $ref: "#/components/parameters/Count"
         - $ref: "#/components/parameters/R"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
@@ -2506,6 +2510,13 @@ components:
       description: Include each value's size, type and expiry, without reading large values. Not together with `values`.
       schema: { enum: ["", "true", "false"] }
       example: ""
+    Count:
+      name: count
+      in: query
+      allowEmptyValue: true
+      description: Return the number of keys instead of the keys. Not together with `values`, `metadata`, `delimiter` or `limit`.
+      schema: { enum: ["", "true", "false"] }
+      example: ""
     Since:
       name: since
       in: query
@@ -3643,9 +3654,14 @@ components:
         context: { $ref: "#/components/schemas/Context" }
     Keys:
       type: object
-      required: [keys, cursor]
+      required: [cursor]
+      oneOf: [{ required: [keys] }, { required: [count] }]
       additionalProperties: false
       properties:
+        count:
+          description: With `count`, instead of `keys`. The number of keys in this page.
+          type: integer
+          minimum: 0
         keys:
           type: array
           items:

@@ -51,6 +51,7 @@ import {
   type KeyPlacement,
 } from "./responses/key-explanation.ts";
 import {
+  interpretCount,
   interpreterOf,
   type KeyValue,
   type ListPage,
@@ -91,7 +92,7 @@ import {
   type DeletePrefixOptions,
   type DeletePrefixResult,
 } from "./prefix/delete-prefix.ts";
-import { countKeys, type CountOptions } from "./prefix/scan.ts";
+import { countKeys, type CountOptions } from "./prefix/count.ts";
 import { listTargetOf, targetOf } from "./calls/target.ts";
 import { fetchPersistently, type PageRequest } from "./updating/feed-pages.ts";
 import { subscribe, type ChangeEvent } from "./updating/subscribe.ts";
@@ -483,9 +484,13 @@ export class KvClient implements AsyncDisposable {
     return entriesOf(this, copyOfOptions(options));
   }
 
-  /** Counts the keys that {@link list} would yield, at the cost of listing them. */
+  /** Counts the keys that {@link list} would yield. The replicas count them, and send no keys. */
   countKeys(options: CountOptions = {}): Promise<number> {
-    return countKeys(options, { client: this, sleep: this.#modules.sleep });
+    const countPage = (page: ListOptions) =>
+      this.#failures.naming(subjectOf("count", undefined, page), () =>
+        this.#read(`${listTargetOf(page)}&count`, page, interpretCount),
+      );
+    return countKeys(options, { client: this, countPage, sleep: this.#modules.sleep });
   }
 
   /** Returns one page of a bucket's keys, starting at `cursor`. */

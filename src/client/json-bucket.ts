@@ -31,7 +31,7 @@ import type { Failures } from "./failures.ts";
 import type { LiveCopy } from "./live-copy/live-copy.ts";
 import { DECODE, type LiveCopyOptions, type LiveValue } from "./live-copy/options.ts";
 import type { DeletePrefixOptions, DeletePrefixResult } from "./prefix/delete-prefix.ts";
-import type { CountOptions } from "./prefix/scan.ts";
+import type { CountOptions } from "./prefix/count.ts";
 import {
   contentsOf,
   withLease,

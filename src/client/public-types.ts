@@ -78,7 +78,7 @@ export type {
   DeletePrefixProgress,
   DeletePrefixResult,
 } from "./prefix/delete-prefix.ts";
-export type { CountOptions } from "./prefix/scan.ts";
+export type { CountOptions } from "./prefix/count.ts";
 export type { FeedStatus } from "./updating/feed-status.ts";
 export type { ChangeEvent } from "./updating/subscribe.ts";
 

@@ -182,6 +182,13 @@ export interface ListRequest extends Traced, KeySelection {
   readonly withMetadata?: boolean | undefined;
   /** For the first page of a whole bucket: end it at the lowest possible key, with a cursor to the rest. */
   readonly onlyCursor?: boolean | undefined;
+  /**
+   * Returns `count` instead of keys, for up to about 100 times `limit` of them. Not together with `delimiter`,
+   * `withValues` or `withMetadata`.
+   */
+  readonly countsOnly?: boolean | undefined;
+  /** Whether the client has closed its connection, so that a count should end early. */
+  readonly hasLeft?: (() => boolean) | undefined;
 }
 
 export const LIST_LIMIT_MAX = 1_000;
@@ -189,6 +196,8 @@ export const LIST_LIMIT_MAX = 1_000;
 export interface ListResult {
   /** In the requested order. Fewer keys than `limit` do not mean that the listing has ended: only a missing cursor does. */
   readonly keys: readonly Key[];
+  /** With `countsOnly`: the number of keys that this page covers. */
+  readonly count?: number | undefined;
   /** With a delimiter: the folders that have a selected key, in the requested order. Each ends with the delimiter. */
   readonly folders?: readonly Uint8Array[] | undefined;
   /** The values in key order, if requested. Keys without a value are omitted. */

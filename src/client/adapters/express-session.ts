@@ -80,7 +80,7 @@ export function createSessionStore<Store extends BaseStore>(
     touch: (id, session, callback) => report(sessions.touch(id, session), callback),
     destroy: (id, callback) => report(sessions.destroy(id), callback),
     all: (callback) => report(sessions.all(), callback),
-    length: (callback) => report(sessions.count(), callback),
+    length: (callback) => report(sessions.keys.count(), callback),
     clear: (callback) => report(sessions.keys.clear(), callback),
     close: () => sessions.keys.close(),
     createSession: (request, data) => sessions.copied(data, createSession(request, data)),
@@ -165,10 +165,6 @@ class Sessions {
   async all(): Promise<Record<string, StoredSession>> {
     const entries = await this.keys.entries();
     return Object.fromEntries(entries.map(([id, stored]) => [id, sessionOf(stored)]));
-  }
-
-  async count(): Promise<number> {
-    return (await this.keys.keys()).length;
   }
 
   /** Another request has written since this one began, and may have changed the cookie's lifetime ("remember me"). */

@@ -141,6 +141,13 @@ export class KeySpace {
     });
   }
 
+  /** Under a shared prefix, only a listing tells the adapter's keys from the others. */
+  async count(): Promise<number> {
+    if (!this.#ownership.isExclusive) return (await this.keys()).length;
+    const range = { bucket: this.#bucket, prefix: this.#prefix };
+    return this.#order.list(() => this.client.countKeys(range));
+  }
+
   entries(): Promise<[key: string, stored: KeyValue][]> {
     return this.#order.list(() => Array.fromAsync(this.#entries({})));
   }

@@ -25,22 +25,23 @@ const ENDS_IN_SEPARATOR = /[^\p{L}\p{N}]$/u;
  * their form or place shows that they are the adapter's, because deleting another program's key would lose data.
  */
 export class Ownership {
+  /** Every key under the prefix is the adapter's. */
+  readonly isExclusive: boolean;
   readonly #kind: AdapterKind;
   readonly #prefix: string;
-  readonly #isExclusive: boolean;
   readonly #mark: string;
   #hasWarned = false;
 
   constructor(kind: AdapterKind, { prefix, exclusive }: { prefix: string; exclusive: boolean }) {
     this.#kind = kind;
     this.#prefix = prefix;
-    this.#isExclusive = exclusive;
+    this.isExclusive = exclusive;
     this.#mark = `; adapter=${kind.name}.${prefix.length}`;
   }
 
   /** Whether {@link owns} needs the text. */
   get needsValues(): boolean {
-    return this.#kind.hasShape !== undefined && !this.#isExclusive;
+    return this.#kind.hasShape !== undefined && !this.isExclusive;
   }
 
   marked(contentType: string): string {
@@ -48,13 +49,13 @@ export class Ownership {
   }
 
   isOfOtherAdapter({ contentType = "" }: Stored): boolean {
-    return !this.#isExclusive && MARK.test(contentType) && !contentType.endsWith(this.#mark);
+    return !this.isExclusive && MARK.test(contentType) && !contentType.endsWith(this.#mark);
   }
 
   /** @param namespace what the library puts between the prefix and all of its keys */
   owns(stored: Stored, namespace = ""): boolean {
     const { contentType = "" } = stored;
-    if (this.#isExclusive || contentType.endsWith(this.#mark)) return true;
+    if (this.isExclusive || contentType.endsWith(this.#mark)) return true;
     if (MARK.test(contentType) || !this.#kind.hasType(contentType)) return false;
     const range = this.#prefix + namespace;
     const { hasShape } = this.#kind;

@@ -53,6 +53,11 @@ export interface MetadataPage extends ListPage {
   readonly metadata: readonly KeyMetadata[];
 }
 
+/** The number of keys in a part of a range. */
+export interface CountPage extends Pick<ListPage, "cursor"> {
+  readonly count: number;
+}
+
 type Interpreted<Page> = { readonly value: Page } | Refusal;
 
 /** The parser for the kind of page that these options request. */
@@ -62,6 +67,14 @@ export function interpreterOf({
 }: Pick<ListOptions, "values" | "metadata">): (response: HttpResponse) => Interpreted<ListPage> {
   if (values === true) return interpretValues;
   return metadata === true ? interpretMetadata : interpretList;
+}
+
+export function interpretCount(response: HttpResponse): Interpreted<CountPage> {
+  const fields = response.status === 200 ? jsonObject(response.body) : undefined;
+  const [count, cursor] = [fields?.get("count"), fields?.get("cursor")];
+  if (typeof count !== "number" || (cursor !== null && typeof cursor !== "string"))
+    return refusalOf(response);
+  return { value: { count, cursor: cursor ?? undefined } };
 }
 
 function interpretList(response: HttpResponse): Interpreted<ListPage> {

@@ -2,8 +2,6 @@ import { isUserRateLimit } from "../responses/retry-after.ts";
 import type { ErrorCode, KvError } from "../../core/errors.ts";
 import type { ListOptions } from "../calls/call-options.ts";
 import type { ListPage, MetadataPage, ValuesPage } from "../calls/list-page.ts";
-import { OPTIONS } from "../calls/option-names.ts";
-import { checkOptions, copyOfOptions } from "../arguments.ts";
 import type { ClientModules } from "../options.ts";
 
 /** The pause after a call has run out of time at the rate limit, if the node has named none. */
@@ -13,27 +11,6 @@ export type Page = ListPage & Partial<Pick<MetadataPage, "metadata"> & Pick<Valu
 
 export interface ScanModules extends Pick<ClientModules, "sleep"> {
   readonly client: { listPage(options: ListOptions): Promise<Page> };
-}
-
-/** The options of `countKeys`. `timeoutMs` applies to each page. */
-export type CountOptions = Pick<
-  ListOptions,
-  "bucket" | "prefix" | "start" | "end" | "limit" | "r" | "session" | "timeoutMs" | "signal"
->;
-
-/** Counts the keys that a listing would return. */
-export async function countKeys(input: CountOptions, modules: ScanModules): Promise<number> {
-  checkOptions(input, OPTIONS.countKeys);
-  const { limit = Infinity, ...options } = copyOfOptions(input);
-  let count = 0;
-  let cursor: string | undefined = (input as ListOptions).cursor;
-  do {
-    const request = { ...options, cursor, limit: limit === Infinity ? undefined : limit - count };
-    const page = await paced(() => modules.client.listPage(request), options.signal, modules);
-    count += page.keys.length;
-    ({ cursor } = page);
-  } while (cursor !== undefined && count < limit);
-  return count;
 }
 
 /**

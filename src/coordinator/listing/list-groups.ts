@@ -1,3 +1,4 @@
+import type { NodeId } from "../../core/ids.ts";
 import type { Layout } from "../../core/layout/layout.ts";
 import type { Bucket, ReplicaSet } from "../../core/layout/replica-set.ts";
 import { partsOf, replicaGroups, type ReplicaGroup } from "../../core/listing/replica-groups.ts";
@@ -7,6 +8,8 @@ import { isInShard, type ListShard } from "../../core/partition.ts";
 export interface ListGroup extends ReplicaGroup {
   readonly r: number;
   readonly extra: number;
+  /** Replicas whose responses the caller already has. They count towards the quorum, and are not asked. */
+  readonly responded?: readonly NodeId[];
 }
 
 interface Selection {

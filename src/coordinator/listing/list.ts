@@ -16,7 +16,7 @@ const HEDGE_DELAY_MIN_MS = 25;
  */
 const ROUNDS_MAX = 16;
 
-interface ListPlan extends PagePlan {
+export interface ListPlan extends PagePlan {
   /** The partitions to list. */
   readonly groups: readonly ListGroup[];
   readonly opContext: OperationContext;

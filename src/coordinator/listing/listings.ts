@@ -1,7 +1,8 @@
 import { exhaustiveR } from "../../core/buckets/quorum-transition.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
-import { parseKey } from "../../core/ids.ts";
+import { parseKey, type Key } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { isFinal } from "../../core/layout/finalisation.ts";
 import type { CursorTokens } from "../../core/listing/cursor-tokens.ts";
 import {
   partitionKeyOfSelection,
@@ -9,6 +10,7 @@ import {
   type KeyRange,
 } from "../../core/listing/key-range.ts";
 import { ListedSizes } from "../../core/listing/listed-metadata.ts";
+import { COUNT_RELEASE } from "../../core/messages/count.ts";
 import { partitionOfPartitionKey } from "../../core/record-key.ts";
 import type { SessionTokens } from "../../core/session/session-tokens.ts";
 import type { RecordView } from "../../core/version/view.ts";
@@ -19,6 +21,7 @@ import type { Route } from "../admission/operation.ts";
 import type { OperationContext } from "../engine/operation-context.ts";
 import { dependsOnConfig, type ReplicaSet } from "../../core/layout/replica-set.ts";
 import { bucketFor, quorumOf } from "../target.ts";
+import { count, countHedging, type CountModules } from "./count.ts";
 import { ListGroups } from "./list-groups.ts";
 import { list, listHedging, type ListModules } from "./list.ts";
 
@@ -44,7 +47,7 @@ interface ListingsModules extends Omit<ListModules, "hedging"> {
  */
 interface ListingClass {
   readonly concurrency: ConcurrencyLimit;
-  readonly modules: ListModules;
+  readonly modules: CountModules;
 }
 
 interface ListRoute extends Route {
@@ -58,7 +61,7 @@ export interface Listed extends ListResult {
 
 /**
  * The entry point for listing requests. It turns the request and its cursor into a key range, admits it, and has
- * `list.ts` build the page. It keeps no state between pages: the client carries the cursor.
+ * `list.ts` or `count.ts` build the page. It keeps no state between pages: the client carries the cursor.
  */
 export class Listings {
   readonly #modules: ListingsModules;
@@ -73,14 +76,14 @@ export class Listings {
         { bound: "listsMax", max: LISTS_MAX, what: "listings" },
         modules,
       ),
-      modules: { ...modules, hedging: listHedging() },
+      modules: { ...modules, hedging: listHedging(), countHedging: countHedging() },
     };
     this.#rangeReads = {
       concurrency: new ConcurrencyLimit(
         { bound: "rangeReadsMax", max: RANGE_READS_MAX, what: "range reads" },
         modules,
       ),
-      modules: { ...modules, hedging: listHedging() },
+      modules: { ...modules, hedging: listHedging(), countHedging: countHedging() },
     };
   }
 
@@ -118,6 +121,15 @@ export class Listings {
     const needsLease = dependsOnConfig(r, replicasOf(partition ?? 0));
     // A session must check each value against what it has seen, which only a read does.
     const withValues = request.withValues === true && session === undefined;
+    const commonOf = (
+      last: Key | undefined,
+      { acked, work }: { acked: number; work: number },
+    ): Omit<ListResult, "keys"> => ({
+      cursor: last === undefined ? undefined : cursors.tokenOf(request, last),
+      session: session === undefined ? undefined : sessions.tokenOf(session),
+      quorum: { needed: r, acked, epoch: layout.epoch.number },
+      work,
+    });
     const buildPage = async (opContext: OperationContext): Promise<Listed> => {
       // A value that the session has seen expire must not reappear because a replica's clock is behind.
       const sessionClock = session?.state.clock ?? NO_TIMESTAMP;
@@ -133,18 +145,25 @@ export class Listings {
         clock: sessionClock,
         mirror,
       };
-      const { page, acked, work } = await list(plan, modules);
-      const { keys, folders, metadata, views } = page;
-      const last = page.last ?? (request.onlyCursor === true ? LOWEST_KEY : undefined);
-      const quorum = { needed: r, acked, epoch: layout.epoch.number };
+      if (request.countsOnly === true) {
+        const counting = {
+          canReplicasCount: isFinal(config, COUNT_RELEASE),
+          comparesRecords: properties.mode === "siblings",
+          hasLeft: request.hasLeft,
+        };
+        const counted = await count({ ...plan, ...counting }, modules);
+        return { ...commonOf(counted.last, counted), keys: [], count: counted.count };
+      }
+      const listed = await list(plan, modules);
+      const { keys, folders, metadata, views } = listed.page;
+      const last = listed.page.last ?? (request.onlyCursor === true ? LOWEST_KEY : undefined);
+      const common = commonOf(last, listed);
+      const { quorum } = common;
       return {
+        ...common,
         keys,
         folders: delimiter && folders,
         metadata: sizes && metadata,
-        cursor: last === undefined ? undefined : cursors.tokenOf(request, last),
-        session: session === undefined ? undefined : sessions.tokenOf(session),
-        quorum,
-        work,
         listedValues: withValues ? views.map((view) => view && resultOf(view, quorum)) : undefined,
       };
     };

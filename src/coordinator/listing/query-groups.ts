@@ -29,11 +29,14 @@ export interface GroupQuery {
   readonly groups: readonly ListGroup[];
   /** The request for a node that is asked for these partitions, which are in ascending order. */
   readonly requestFor: (partitions: readonly number[]) => ListRequest;
+  /** One response for each group suffices, instead of a quorum. */
+  readonly needsOneReplica?: boolean;
   readonly opContext: OperationContext;
 }
 
 /** One node's response, with the partitions for which it was asked. */
 export interface NodePage extends ListResponse {
+  readonly node: NodeId;
   readonly partitions: readonly number[];
 }
 
@@ -57,7 +60,7 @@ const LIST: Phase<Item, ListResponse> = {
   name: "list",
   // That of listings: see `QueryModules.hedging`.
   setsHedgingDelay: true,
-  sendMany: ({ replica, deadline, span }, items, onResponse) => {
+  sendMany: ({ node, replica, deadline, span }, items, onResponse) => {
     const [{ query, pages }] = items as readonly [Item];
     const partitions = items.flatMap(({ group }) => group.partitions).toSorted((a, b) => a - b);
     replica.list(
@@ -65,7 +68,7 @@ const LIST: Phase<Item, ListResponse> = {
       deadline,
       (response) => {
         if (response.kind !== "ok") return onResponse(response);
-        pages.push({ ...response.value, partitions });
+        pages.push({ ...response.value, node, partitions });
         onResponse({ kind: "ok", value: items.map(() => response) });
       },
       span,
@@ -109,9 +112,13 @@ async function runTogether(
   // One client waits for all of the rounds.
   opContext.batch = items;
   const rounds = items.map((item): GroupRound => {
-    const { replicas } = item.group;
-    const first = readsNeeded(item.group);
-    const quorum = new ListQuorum(new Tally({ replicas, needed: first }));
+    const { group, query } = item;
+    const { responded = [] } = group;
+    const needed = query.needsOneReplica === true ? 1 : readsNeeded(group);
+    const quorum = new ListQuorum(new Tally({ replicas: group.replicas, needed }));
+    for (const node of responded) quorum.tally.add(node, "ok");
+    const replicas = group.replicas.filter((node) => !responded.includes(node));
+    const first = needed - responded.length;
     const sharedKey = undefined;
     return new Round({ phase: LIST, item, sharedKey, replicas, first, quorum, opContext, hedging });
   });
@@ -144,7 +151,7 @@ function mayMeetQuorumAlone({ end, requests }: GroupRound): boolean {
 }
 
 function failureOf({ end, failures, item, quorum }: GroupRound): KvError {
-  const { needed, succeeded: acked } = quorum.tally;
+  const [needed, acked] = [readsNeeded(item.group), quorum.tally.succeeded];
   return new KvError(
     end === "deadline" ? "read-timeout" : "read-unavailable",
     `${acked} of ${needed} required replicas responded for ${item.group.partitions.length} partitions${failures}`,

@@ -109,6 +109,18 @@ export function keyBelow(key: Key): Key | undefined {
   return concatBytes([head, Uint8Array.of(last - 1), rest]) as Key;
 }
 
+/** The part of the range up to and including one of its keys; all of it for undefined. */
+export function rangeThrough(range: KeyRange, last: Key | undefined): KeyRange {
+  const before = last && (range.reverse === true ? keyBelow(last) : keyAbove(last));
+  return before === undefined ? range : { ...range, before };
+}
+
+/** The least possible key above this one; undefined if there is none. */
+function keyAbove(key: Key): Key | undefined {
+  if (key.length < KEY_BYTES_MAX) return concatBytes([key, NEXT_KEY]) as Key;
+  return equalBytes(key, HIGHEST_KEY) ? undefined : (justAbove(key) as Key);
+}
+
 export function beginsWith(key: Uint8Array, prefix: Uint8Array): boolean {
   for (let at = 0; at < prefix.length; at++) if (key[at] !== prefix[at]) return false;
   return true;

@@ -7,6 +7,7 @@ import { DELIMITER_BYTES_MAX } from "../listing/folders.ts";
 import { isWithin, orderOf, type KeyRange } from "../listing/key-range.ts";
 import { LIVE_MARKER } from "../listing/live-marker.ts";
 import { LIST_ENTRIES_MAX, type OrderedPage, type PageEntry } from "../listing/merge-pages.ts";
+import type { PartitionCounts } from "../listing/partition-counts.ts";
 import { PARTITION_COUNT } from "../partition.ts";
 import { partitionOfRecordKey, recordKey, type RecordKey } from "../record-key.ts";
 import { recordOf, type KvRecord } from "../version/record.ts";
@@ -15,6 +16,13 @@ import {
   partitionsInBitmap,
   writePartitionBitmap,
 } from "../layout/partition-bitmap.ts";
+import {
+  decodeCountRequest,
+  decodeCounts,
+  encodeCountRequest,
+  encodeCounts,
+  type CountRequest,
+} from "./count.ts";
 
 // The `list` request, with which the coordinator of a listing reads a range of keys from one replica, and the page that
 // the replica returns. Keys are placed by hash, so a range spans many partitions. The request names those to search.
@@ -23,8 +31,10 @@ import {
 // means none.
 //
 //     request   bucket | prefix | after | entriesMax, 2 | flags, 1 | [before] | [partitionSegments, 1] |
-//               bitmap of partitions | [aliveAt, 8] | [namesOnly, 1 | delimiter] | [keys], by `ListSelection`
+//               bitmap of partitions | [aliveAt, 8] | [namesOnly, 1 | delimiter] | [count] | [keys], by `ListSelection`
 //     response  clock, 8 | [scanned, 4] | page kind, 1 | [through] | each entry: key, record, [valueBytes, 4]
+//
+// The response to a count has the counts instead of entries (`count.ts`).
 //
 // The response does not mark `scanned` and `valueBytes`. The decoder knows from the request whether to expect them.
 //
@@ -54,6 +64,8 @@ export interface ListRequest {
   readonly delimiter?: Uint8Array | undefined;
   /** With `aliveAt`, and neither sizes nor values: entries may have {@link LIVE_MARKER}. */
   readonly namesOnly?: boolean | undefined;
+  /** With `aliveAt`: the response has `counts` instead of entries, and `entriesMax` does not apply. */
+  readonly count?: CountRequest | undefined;
   /**
    * Instead of `aliveAt`: requests only these keys, even if deleted or expired. If only some replicas have listed a
    * key, this shows whether the others missed it or deleted it. In the range's order; `entriesMax` is their number.
@@ -65,6 +77,8 @@ export interface ListRequest {
 export interface ListPage extends OrderedPage<KvRecord> {
   /** The number of records that were read for the page, including dead ones. A response has it only `withWork`. */
   readonly scanned?: number | undefined;
+  /** Only in the response to a count. */
+  readonly counts?: PartitionCounts | undefined;
 }
 
 export interface ListResponse extends ListPage {
@@ -116,6 +130,7 @@ export function encodeList(writer: ByteWriter, request: ListRequest): void {
     writer.u8(request.namesOnly === true ? 1 : 0);
     writer.shortBytes(delimiter ?? EMPTY_BYTES);
   }
+  if (request.count !== undefined) encodeCountRequest(writer, request.count);
   for (const key of keys ?? []) writer.shortBytes(key);
 }
 
@@ -123,9 +138,11 @@ export function encodeList(writer: ByteWriter, request: ListRequest): void {
  * Which records a listing includes. The message's tag, which precedes the bytes encoded here, says which. `extended` is
  * `alive` with a delimiter or `namesOnly`.
  */
-export type ListSelection = "all" | "alive" | "extended" | "keys";
+export type ListSelection = "all" | "alive" | "extended" | "count" | "keys";
 
-export function selectionOf({ aliveAt, delimiter, keys, namesOnly }: ListRequest): ListSelection {
+export function selectionOf(request: ListRequest): ListSelection {
+  const { aliveAt, count, delimiter, keys, namesOnly } = request;
+  if (count !== undefined) return "count";
   if (aliveAt !== undefined)
     return delimiter !== undefined || namesOnly === true ? "extended" : "alive";
   return keys === undefined ? "all" : "keys";
@@ -176,10 +193,11 @@ export function decodeList(reader: ByteReader, selection: ListSelection): ListRe
 function decodeLiveSelection(
   reader: ByteReader,
   selection: ListSelection,
-): Pick<ListRequest, "aliveAt" | "delimiter" | "namesOnly"> | undefined {
-  if (selection !== "alive" && selection !== "extended") return undefined;
+): Pick<ListRequest, "aliveAt" | "delimiter" | "namesOnly" | "count"> | undefined {
+  if (selection === "all" || selection === "keys") return undefined;
   const aliveAt = reader.u64() as HlcTimestamp;
   if (selection === "alive") return { aliveAt };
+  if (selection === "count") return { aliveAt, count: decodeCountRequest(reader) };
   const namesOnly = reader.u8();
   const delimiter = copyBytes(reader.bytes(reader.u16()));
   if (namesOnly > 1) throw new DecodeError("invalid flag");
@@ -216,7 +234,7 @@ export function listEntryBytes({ key, value }: PageEntry<KvRecord>): number {
 
 export function encodeListPage(
   writer: ByteWriter,
-  { clock, entries, ended, through, scanned }: ListResponse,
+  { clock, entries, ended, through, scanned, counts }: ListResponse,
 ): void {
   writer.u64(clock);
   if (scanned !== undefined) writer.u32(scanned);
@@ -226,6 +244,7 @@ export function encodeListPage(
     writer.u8(PAGE_HAS_THROUGH);
     writer.shortBytes(through);
   }
+  if (counts !== undefined) encodeCounts(writer, counts);
   for (const { key, value, valueBytes } of entries) {
     writer.shortBytes(key);
     writer.u32(value.bytes.length);
@@ -252,6 +271,7 @@ export function decodeListPage(reader: ByteReader, request: ListRequest): ListRe
   const through = hasThrough ? readKey(reader) : undefined;
   if (through !== undefined && !isWithin(requested.range, through))
     throw new DecodeError("page end outside the range");
+  const counted = request.count !== undefined && { counts: decodeCounts(reader) };
   const order = orderOf(request.range);
   const entries: PageEntry<KvRecord>[] = [];
   // The entries are views of one copy, because the frame's buffer is reused.
@@ -272,7 +292,7 @@ export function decodeListPage(reader: ByteReader, request: ListRequest): ListRe
   if (!ended && (through ?? last) === undefined) {
     throw new DecodeError("empty page that is not the last");
   }
-  return { clock, entries, ended, through, ...work };
+  return { clock, entries, ended, through, ...work, ...counted };
 }
 
 /** The range and partitions to which a page's keys must belong. */

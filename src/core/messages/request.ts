@@ -470,7 +470,7 @@ const REQUESTS = {
     ListResponse,
     ListSelection
   >({
-    tags: { all: 0x12, alive: 0x21, extended: 0x2e, keys: 0x22 },
+    tags: { all: 0x12, alive: 0x21, extended: 0x2e, count: 0x30, keys: 0x22 },
     variantOf: ({ list }) => selectionOf(list),
     encode: (writer, { list }) => encodeList(writer, list),
     decode: (reader, selection) => ({ kind: "list", list: decodeList(reader, selection) }),

@@ -6,6 +6,7 @@ import {
   hasExpired,
   keyInRow,
   livenessInRow,
+  NO_EXPIRY,
   partitionInRow,
   rowBoundsOf,
 } from "../../core/listing/index-row.ts";
@@ -35,6 +36,8 @@ export interface LiveKeyQuery extends KeyQuery {
   readonly aliveAt: HlcTimestamp;
   /** Only the first live key of each folder is wanted. */
   readonly delimiter?: Uint8Array | undefined;
+  /** A key that expires after `aliveAt` counts as plain. Not for `siblings`, nor if a later clock may judge the key. */
+  readonly trustsExpiry?: boolean | undefined;
 }
 
 /** A key that may be live. */
@@ -161,7 +164,7 @@ class RowSearch implements Candidates {
   }
 
   add({ entries, ended }: StoragePage): "intact" | "corrupt" {
-    const { aliveAt, keysMax } = this.#query;
+    const { aliveAt, keysMax, trustsExpiry = false } = this.#query;
     for (const { key: row, value } of entries) {
       if (this.keys.length >= keysMax) return "intact";
       const liveness = livenessInRow(row, value);
@@ -175,7 +178,8 @@ class RowSearch implements Candidates {
         continue;
       }
       this.#isInHead &&= this.#head.add(latin1Text(row));
-      if (isRequested) this.#addLive(row, liveness === "plain");
+      const isPlain = liveness === "plain" || (trustsExpiry && liveness !== NO_EXPIRY);
+      if (isRequested) this.#addLive(row, isPlain);
     }
     if (!ended) this.#advance();
     this.#hasEnded = ended || isEmpty(this.rest);

@@ -11,6 +11,7 @@ import {
 } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Instant } from "../../ports/clock.ts";
+import { countPage } from "./count-page.ts";
 import { DAMAGED, KeyFinder, UNREADABLE, type FoundKeys } from "./key-finder.ts";
 import { LivePage } from "./live-page.ts";
 import { MetadataReader } from "./metadata-reader.ts";
@@ -57,7 +58,7 @@ interface PageOptions {
  * Lists the keys that this replica stores, page by page, in key order across many partitions. It serves client listings
  * and the scrub. There are three ways to build a page:
  *
- * - A listing of live keys (`aliveAt`) is a `LivePage`, which scans the listing index.
+ * - A listing of live keys (`aliveAt`) is a `LivePage`, which scans the listing index. A count folds such pages.
  * - The scrub's page of a single partition is one scan, by `MetadataReader`.
  * - If deleted keys are wanted too, `KeyFinder` first finds the page's keys, and `MetadataReader` then reads their
  *   records. Neither this nor the scrub uses the index, so anti-entropy does not depend on it.
@@ -164,7 +165,7 @@ export class Lister {
   }
 
   async #pageFor(request: ListRequest, deadline: Instant): Promise<ListPage | Failure> {
-    const { range, aliveAt, keys, withSizes } = request;
+    const { range, aliveAt, count, keys, withSizes } = request;
     const refusal = (): Failure | undefined => this.#refusal(deadline);
     // The request names its keys, so there is nothing to search for.
     if (keys !== undefined) {
@@ -184,6 +185,8 @@ export class Lister {
       const page = refusal() ?? (await this.#scrubPage(request));
       return page ?? this.#findThenRead(request, deadline);
     }
+    if (count !== undefined)
+      return countPage({ ...request, aliveAt, count }, { deadline, refusal }, this.#modules);
     const readUntil = (searchMs: number): Instant => this.#readUntil(deadline, searchMs);
     const limits = { bytesMax: RESPONSE_BYTES_MAX, readUntil, refusal };
     return new LivePage({ ...request, aliveAt }, limits, this.#modules).build();

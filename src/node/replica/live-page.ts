@@ -59,14 +59,16 @@ export class LivePage {
   /** @throws StorageError */
   async build(): Promise<ListPage | Failure> {
     const { clock } = this.#modules;
-    const { aliveAt, delimiter, entriesMax, partitions } = this.#request;
+    const { aliveAt, count, delimiter, entriesMax, partitions } = this.#request;
     const { readUntil, refusal } = this.#limits;
+    const trustsExpiry = count?.comparesRecords === false;
+    const query = { partitions, aliveAt, delimiter, trustsExpiry, refusal };
     const begun = clock.now();
     let { range } = this.#request;
     let until: Instant | undefined;
     // Terminates because each search starts after the keys of the previous one.
     for (let keysMax = entriesMax; ; keysMax = Math.min(LIST_ENTRIES_MAX, GROWTH * keysMax)) {
-      const found = await this.#find({ range, partitions, keysMax, aliveAt, delimiter, refusal });
+      const found = await this.#find({ ...query, range, keysMax });
       // Here and below, only a `Failure` has a `kind`.
       if ("kind" in found) return found;
       this.#scanned += found.scanned;

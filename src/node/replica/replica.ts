@@ -326,12 +326,12 @@ export class Replica implements PeerHandler {
       if (!areInSync()) return onResponse(RESYNCHRONISING);
       if (response.kind !== "ok") return onResponse(response);
       this.#restoreLeaseTimers(request, response.value.entries);
-      const { entries, ended, through } = response.value;
+      const { entries, ended, through, counts } = response.value;
       // `through` is the last key examined, and `scanned` the number of records read. Both can include dead keys.
       const scanned = request.withWork ? (response.value.scanned ?? entries.length) : undefined;
       onResponse({
         kind: "ok",
-        value: { entries, ended, through, scanned, clock: clockReading() },
+        value: { entries, ended, through, scanned, counts, clock: clockReading() },
       });
     });
   }

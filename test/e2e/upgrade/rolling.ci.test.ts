@@ -41,6 +41,9 @@ test.skipIf(!needsPreviousReleases())(
           written.map(({ bucket, key }) => reader.get(key, { bucket })),
         );
         expect(read.map(distinctTexts)).toEqual(written.map(({ key }) => [key]));
+        // With all replicas, so that a node of this release needs those of the previous one.
+        const own = { bucket: "lww", prefix: "key-", r: "all" } as const;
+        expect(await reader.countKeys(own)).toBe(written.length / MODES.length);
       }
     };
 

@@ -26,7 +26,7 @@ const LAST_ATTEMPTS_MAX = 20;
 /** A key is put once, and may be deleted after that was acknowledged, so its states have one order in every mode. */
 type KeyState = "being put" | "present" | "being deleted" | "deleted";
 
-interface Query extends Pick<ListRequest, "limit" | "withValues" | "withMetadata"> {
+interface Query extends Pick<ListRequest, "limit" | "withValues" | "withMetadata" | "countsOnly"> {
   readonly prefix: string;
   readonly delimiter?: string | undefined;
   readonly start?: string | undefined;
@@ -36,7 +36,7 @@ interface Query extends Pick<ListRequest, "limit" | "withValues" | "withMetadata
 
 /**
  * Writes and lists a bucket with partition keys, which has the mode and quorums of the bucket in use. A range read must
- * be ordered, and must reflect every put and delete that was acknowledged before it began.
+ * be ordered, and must reflect every put and delete that was acknowledged before it began. So must a count.
  *
  * With `listsFolders`, most buckets have no partition keys, and listings span all partitions and may have a delimiter.
  */
@@ -147,6 +147,12 @@ export class RangeReaders {
   }
 
   #anyQuery(): Query {
+    const query = this.#anyListing();
+    if (this.#rng.below(5) > 0) return query;
+    return { ...query, delimiter: undefined, withValues: false, withMetadata: false, countsOnly: true };
+  }
+
+  #anyListing(): Query {
     if (this.#world.scenario.listsFolders !== true) {
       const query = this.#anyRange(pickOf(this.#rng, PREFIXES));
       return { ...query, withMetadata: query.withValues !== true };
@@ -195,15 +201,18 @@ export class RangeReaders {
     };
     const listed: string[] = [];
     let cursor: string | undefined;
+    let count = 0;
     do {
       const request = { ...range, cursor, r: undefined, timeoutMs: undefined };
       const page = await this.#send((operations) => operations.list(request));
       if (page === undefined) return false;
       listed.push(...namesOf(page, query));
+      count += page.count ?? 0;
       ({ cursor } = page);
     } while (cursor !== undefined && listed.length <= this.#keys.size);
     this.#evidence.examine();
-    for (const problem of problemsOf(query, listed, { before, after: this.#keys })) {
+    const found = query.countsOnly === true ? count : listed;
+    for (const problem of problemsOf(query, found, { before, after: this.#keys })) {
       this.#evidence.violation(query.prefix, [], () => `${JSON.stringify(query)} ${problem}.`);
     }
     if (listed.length > 1) this.#count(query);
@@ -246,11 +255,21 @@ function namesOf({ keys, folders = [] }: ListResult, { reverse }: Query): readon
 
 function* problemsOf(
   { prefix, delimiter, start = "", end, reverse }: Query,
-  listed: readonly string[],
+  listed: readonly string[] | number,
   { before, after }: Record<"before" | "after", ReadonlyMap<string, KeyState>>,
 ): Iterable<string> {
   const isSelected = (key: string): boolean =>
     key.startsWith(prefix) && key >= start && (end === undefined || key < end);
+  const selected = [...after.keys()].filter(isSelected);
+  const possible = selected.filter((key) => before.get(key) !== "deleted");
+  const certain = selected.filter(
+    (key) => before.get(key) === "present" && after.get(key) === "present",
+  );
+  if (typeof listed === "number") {
+    if (listed < certain.length || listed > possible.length)
+      yield `counts ${listed} keys instead of ${certain.length} to ${possible.length}`;
+    return;
+  }
   const sorted = [...new Set(listed)].toSorted();
   if (listed.join() !== (reverse ? sorted.toReversed() : sorted).join())
     yield `is out of order: ${listed.join()}`;
@@ -258,13 +277,9 @@ function* problemsOf(
     const at = delimiter === undefined ? -1 : key.indexOf(delimiter, prefix.length);
     return at < 0 ? key : `${key.slice(0, at)}${delimiter}\0`;
   };
-  const selected = [...after.keys()].filter(isSelected);
-  const allowed = new Set(selected.filter((key) => before.get(key) !== "deleted").map(nameOf));
+  const allowed = new Set(possible.map(nameOf));
   for (const name of listed) {
     if (!allowed.has(name)) yield `lists ${name}, which is deleted or not in the range`;
   }
-  for (const key of selected) {
-    const existed = before.get(key) === "present" && after.get(key) === "present";
-    if (existed && !listed.includes(nameOf(key))) yield `misses ${key}`;
-  }
+  for (const key of certain) if (!listed.includes(nameOf(key))) yield `misses ${key}`;
 }

@@ -18,6 +18,13 @@ export const RANGES: Readonly<Record<string, Mutant>> = {
     replace: "upTo(cleared, end, compareBytes)",
     ...BY_RANGE_READS,
   },
+  "count-trusts-one-replica": {
+    breaks: "a count takes one replica's number for a partition whose replicas differ",
+    file: "src/core/listing/partition-counts",
+    find: "return isAgreed ?",
+    replace: "return isAgreed || replicas.length > 0 ?",
+    ...BY_RANGE_READS,
+  },
   "dead-witness-shows-folder": {
     breaks: "a folder is listed although the quorum has deleted its witness",
     file: "src/coordinator/listing/page",

@@ -61,6 +61,8 @@ export interface Parameters {
   /** Include each key's value, or its metadata. */
   readonly values: boolean;
   readonly metadata: boolean;
+  /** For a listing: return only the number of keys. */
+  readonly count?: boolean;
   /** For removing a member: it is permanently dead. */
   readonly dead: boolean;
   readonly acceptDataLoss: boolean;
@@ -94,6 +96,7 @@ const QUERY_NAMES = {
     "cursor",
     "values",
     "metadata",
+    "count",
     "r",
     "timeout",
   ],
@@ -171,6 +174,7 @@ function parametersOf(query: string, kind: RequestKind): Parameters {
     after: values.get("after"),
     values: parseSwitch("values", values.get("values")),
     metadata: parseSwitch("metadata", values.get("metadata")),
+    count: parseSwitch("count", values.get("count")),
     dead: parseFlag("dead", values.get("dead")),
     acceptDataLoss: parseFlag("acceptDataLoss", values.get("acceptDataLoss")),
     seconds: parseSeconds(values.get("seconds")),

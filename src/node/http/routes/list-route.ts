@@ -21,7 +21,7 @@ import type { RouteModules } from "./route.ts";
 /** Scanning this many records costs about as much as a request for one key. */
 const RECORDS_PER_OPERATION = 100;
 
-/** `GET /v1/kv/{bucket}/`: a page of the bucket's keys, optionally with values or metadata. */
+/** `GET /v1/kv/{bucket}/`: a page of the bucket's keys, optionally with values or metadata, or their number. */
 export async function handleList(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { diagnostics, operations, shedder } = modules;
   const { request, requestId, traceparent, span, user } = exchange;
@@ -41,6 +41,7 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
     limit = LIST_LIMIT_MAX,
     values: withValues,
     metadata: withMetadata,
+    count: countsOnly,
     r,
     timeoutMs,
   } = parameters;
@@ -50,6 +51,7 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
   if (delimiter !== undefined && segment !== undefined) {
     throw invalid("delimiter cannot be combined with segment: a folder has keys in many segments");
   }
+  if (countsOnly) checkCount(parameters);
   const selection = selectionOf(parameters);
   const { prefix, start, end, reverse } = selection;
   diagnostics.hotKeys.countListing(bucket, selection);
@@ -75,6 +77,8 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
     withValues,
     withMetadata,
     onlyCursor,
+    countsOnly,
+    hasLeft: () => exchange.hasClientClosed,
   };
   const page = await shedder.run(exchange, {
     kind: "list",
@@ -88,7 +92,9 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
   headers.push("KV-Quorum", quorumText(page.quorum));
   if (page.session !== undefined) headers.push("KV-Session", page.session);
-  const { keys, metadata, values } = page;
+  const { keys, count, metadata, values } = page;
+  if (count !== undefined)
+    return exchange.respond(200, headers, JSON.stringify({ count, cursor: page.cursor ?? null }));
   const tail = { folders: page.folders?.map(folderJson), cursor: page.cursor ?? null };
   const body =
     values === undefined
@@ -145,6 +151,13 @@ function selectionOf(parameters: ReturnType<typeof parseQuery>): KeySelection {
     throw invalid("start is above end: start is the lower bound, even with reverse");
   }
   return { prefix, start, end, reverse };
+}
+
+function checkCount(parameters: ReturnType<typeof parseQuery>): void {
+  const others = ["values", "metadata", "delimiter", "limit"] as const;
+  const other = others.find((name) => parameters[name]);
+  if (other !== undefined)
+    throw invalid(`count cannot be combined with ${other}: a count returns only a number`);
 }
 
 function invalid(detail: string): KvError {

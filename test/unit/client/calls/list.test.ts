@@ -154,3 +154,47 @@ test("listKeys and listEntries yield single items across pages, and fetch a page
   const entries = await take(client.listEntries());
   expect(entries.map((entry) => `${String(entry.key)}=${entry.text()}`)).toEqual(["a=1", "b=2"]);
 });
+
+describe("client.countKeys()", () => {
+  const counted = (count: number, cursor: string | null) => (): Reply =>
+    found(JSON.stringify({ count, cursor }));
+  const sentTo = ({ requests }: FakeNode) =>
+    requests.map(({ query }) => [query.has("count"), query.get("cursor"), query.get("limit")]);
+
+  test("adds up the pages, and lists one from a node that cannot count", async () => {
+    await using node = await FakeNode.open(
+      counted(5_000, "c1"),
+      () => problem("parameter-invalid"),
+      () => page([{ key: "a" }], "c2"),
+      counted(20, null),
+    );
+    await using client = new KvClient({ endpoints: [node.url] });
+    expect(await client.countKeys()).toBe(5_021);
+    expect(sentTo(node)).toEqual([
+      [true, null, null],
+      [true, "c1", null],
+      [false, "c1", null],
+      [true, "c2", null],
+    ]);
+  });
+
+  test("stops at the limit, and lists if that is near", async () => {
+    await using node = await FakeNode.open(counted(5_000, "c1"), counted(5_000, "c1"), () =>
+      page([{ key: "a" }], "c2"),
+    );
+    await using client = new KvClient({ endpoints: [node.url] });
+    expect(await client.countKeys({ limit: 2_000 })).toBe(2_000);
+    expect(await client.countKeys({ limit: 5_001 })).toBe(5_001);
+    expect(sentTo(node).at(-1)).toEqual([false, "c1", "1"]);
+  });
+
+  test("starts again if another site rejects the cursor", async () => {
+    await using node = await FakeNode.open(
+      counted(5, "c1"),
+      () => problem("cursor-invalid"),
+      counted(7, null),
+    );
+    await using client = new KvClient({ endpoints: [node.url] });
+    expect(await client.countKeys()).toBe(7);
+  });
+});

@@ -1,4 +1,4 @@
-// `deletePrefix` and `countKeys` against scripted calls. test/e2e/kv/del-prefix.slow.test.ts has real nodes and proxies.
+// `deletePrefix` against scripted calls. test/e2e/kv/del-prefix.slow.test.ts has real nodes and proxies.
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test } from "vitest";
 import type {
@@ -14,7 +14,7 @@ import {
   type DeletePrefixProgress,
 } from "../../../../src/client/prefix/delete-prefix.ts";
 import { UNLESS_LEASE } from "../../../../src/client/calls/call-options.ts";
-import { countKeys, type Page } from "../../../../src/client/prefix/scan.ts";
+import type { Page } from "../../../../src/client/prefix/scan.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { errorOf } from "../support.ts";
 
@@ -279,10 +279,9 @@ test("an abort rejects with its reason, and counts the deletes in flight as unkn
   expect(progress.at(-1)).toMatchObject({ deleted: 5, failed: 0, unknown: 5 });
 });
 
-test("a dry run and countKeys count all pages, and delete nothing", async () => {
-  const { run, modules, deleted } = scripted();
+test("a dry run counts all pages, and deletes nothing", async () => {
+  const { run, deleted } = scripted();
   expect(await run({ dryRun: true })).toMatchObject({ deleted: 35 });
-  expect([await countKeys({}, modules), await countKeys({ limit: 12 }, modules)]).toEqual([35, 12]);
   expect(deleted).toEqual([]);
 });
 

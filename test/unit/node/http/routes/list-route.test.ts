@@ -48,6 +48,21 @@ async function codeOf(path: string, init: RequestInit = {}): Promise<unknown> {
 }
 
 describe("GET /v1/kv/{bucket}/", () => {
+  test("with count, returns only the number and the cursor", async () => {
+    const response = await sendRequest("/v1/kv/default/?count", {}, () => ({ ...PAGE, count: 0 }));
+    expect(await response.json()).toEqual({ count: 0, cursor: "the-cursor" });
+    expect(requests.map(({ countsOnly, hasLeft }) => [countsOnly, hasLeft?.()])).toEqual([
+      [true, expect.any(Boolean)],
+    ]);
+  });
+
+  test.each(["values", "metadata", "delimiter=/", "limit=5"])(
+    "refuses count with %s",
+    async (other) => {
+      expect(await codeOf(`/v1/kv/default/?count&${other}`)).toEqual([400, "parameter-invalid"]);
+    },
+  );
+
   test("returns a page of keys as UTF-8 text or base64url, with the cursor and quorum", async () => {
     const response = await sendRequest("/v1/kv/default/?limit=1000");
     expect(response.status).toBe(200);
