@@ -114,7 +114,6 @@ function mebibytes(bytes: number): string {
 }
 
 async function checkCount({ client }: Site, keys: number): Promise<void> {
-  let count = 0;
-  for await (const page of client.list({ bucket: MIRRORED })) count += page.keys.length;
+  const count = await client.countKeys({ bucket: MIRRORED });
   if (count !== keys) throw new Error(`the target has ${count} keys, expected ${keys}`);
 }

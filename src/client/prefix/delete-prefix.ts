@@ -97,6 +97,7 @@ export interface Adapting {
 interface DeletePrefixModules extends ScanModules, Pick<ClientModules, "now"> {
   readonly client: ScanModules["client"] & {
     readonly admin: { bucket(name: string, options: RequestOptions): Promise<Bucket> };
+    countKeys(options: ListOptions): Promise<number>;
     get(key: Key, options: GetOptions): Promise<ReadResult>;
     delete(key: Key, options: DeleteOptions): Promise<unknown>;
   };
@@ -217,6 +218,17 @@ class Lister {
 
   get isLww(): boolean {
     return this.#mode === "lww";
+  }
+
+  /** Whether no key is spared, as locks and the keys of other adapters are. */
+  get selectsAll(): boolean {
+    return (this.isLww || this.#mode === "siblings") && this.#modules.adapter === undefined;
+  }
+
+  countFrom(cursor: string): Promise<number> {
+    const { bucket = DEFAULT_BUCKET, start, end, timeoutMs, signal } = this.#options;
+    const selection = { bucket, prefix: this.#prefix, start, end, cursor };
+    return this.#modules.client.countKeys({ ...selection, r: this.#quorum, timeoutMs, signal });
   }
 
   async firstPage(): Promise<Listed> {
@@ -358,6 +370,10 @@ class Deletion {
   }
 
   async #deleteRest(cursor: string): Promise<void> {
+    if (this.#options.dryRun === true && this.#lister.selectsAll) {
+      this.#totals.deleted += await this.#lister.countFrom(cursor);
+      return this.#options.onProgress?.({ ...this.#totals });
+    }
     await Promise.all(
       Array.from({ length: SEGMENTS }, (_, index) =>
         this.#deleteSegment({ cursor, segment: { index, count: SEGMENTS } }).catch(

@@ -56,6 +56,7 @@ function scripted({ keys = 35, size, bucket = {}, onList, onDelete }: Script = {
       const sized = size !== undefined && { metadata: page.map(() => ({ size })) };
       return { ...sized, keys: page, folders: [], cursor, quorum };
     },
+    countKeys: async ({ cursor }: ListOptions) => keys - Number(cursor),
     get: () => Promise.reject(new Error("only a deletion in call order reads keys")),
     async delete(key: string | Uint8Array, options: DeleteOptions): Promise<void> {
       await onDelete?.(Number(key), options);
@@ -279,10 +280,14 @@ test("an abort rejects with its reason, and counts the deletes in flight as unkn
   expect(progress.at(-1)).toMatchObject({ deleted: 5, failed: 0, unknown: 5 });
 });
 
-test("a dry run counts all pages, and deletes nothing", async () => {
-  const { run, deleted } = scripted();
+test.each([
+  ["lww", false],
+  ["siblings", false],
+  ["strong", true],
+] as const)("a dry run in mode %s deletes nothing, and lists all keys only to spare locks", async (mode, listsAll) => {
+  const { run, deleted, lists, progress } = scripted({ bucket: { mode } });
   expect(await run({ dryRun: true })).toMatchObject({ deleted: 35 });
-  expect(deleted).toEqual([]);
+  expect([deleted, progress.at(-1)?.deleted, lists.length > 1]).toEqual([[], 35, listsAll]);
 });
 
 test("includeLeases deletes a listed lease, but spares a key that becomes a lock after the listing", async () => {
