@@ -1,10 +1,11 @@
-import { LIST_ENTRIES_MAX } from "../../core/listing/merge-pages.ts";
 import { checkOptions, copyOfOptions } from "../arguments.ts";
 import type { ListOptions } from "../calls/call-options.ts";
 import type { CountPage } from "../calls/list-page.ts";
 import { OPTIONS } from "../calls/option-names.ts";
 import { failedWith, paced, type ScanModules } from "./scan.ts";
 
+/** Listing this many keys costs as much as one page of a count, which would go far beyond such a limit. */
+const LISTED_KEYS_MAX = 30_000;
 /** How often a count starts again after a failover to another site, which rejects the cursor. */
 const RESTARTS_MAX = 2;
 
@@ -22,11 +23,12 @@ interface CountModules extends ScanModules {
 export async function countKeys(input: CountOptions, modules: CountModules): Promise<number> {
   checkOptions(input, OPTIONS.countKeys);
   const { limit = Infinity, ...options }: ListOptions = copyOfOptions(input);
+  const nextPage = pageCounter(modules);
   let [count, cursor, restarts] = [0, options.cursor, 0];
   for (;;) {
     const request = { ...options, cursor, limit: limit === Infinity ? undefined : limit - count };
     try {
-      const page = await paced(() => nextPage(request, modules), options.signal, modules);
+      const page = await paced(() => nextPage(request), options.signal, modules);
       [count, cursor] = [count + page.count, page.cursor];
       if (cursor === undefined || count >= limit) return Math.min(count, limit);
     } catch (error) {
@@ -38,16 +40,20 @@ export async function countKeys(input: CountOptions, modules: CountModules): Pro
 }
 
 /** Counts and listings share their cursors, so each page can be either. */
-async function nextPage(request: ListOptions, modules: CountModules): Promise<CountPage> {
-  // A small limit is reached sooner by a listing.
-  if ((request.limit ?? Infinity) > LIST_ENTRIES_MAX) {
-    try {
-      return await modules.countPage({ ...request, limit: undefined, pageLimit: undefined });
-    } catch (error) {
-      // A node of release 0.12.0 does not know the parameter. If another one is invalid, the listing fails too.
-      if (!failedWith(error, "parameter-invalid")) throw error;
+function pageCounter(modules: CountModules): (request: ListOptions) => Promise<CountPage> {
+  let canNodesCount = true;
+  return async (request) => {
+    if (canNodesCount && (request.limit ?? Infinity) > LISTED_KEYS_MAX) {
+      try {
+        return await modules.countPage({ ...request, limit: undefined, pageLimit: undefined });
+      } catch (error) {
+        // A node of release 0.12.0 does not know the parameter, and only a listing can resume its cursor at another
+        // site. For any other cause, the listing fails too.
+        if (!failedWith(error, "parameter-invalid", "cursor-invalid")) throw error;
+        canNodesCount = !failedWith(error, "parameter-invalid");
+      }
     }
-  }
-  const { keys, cursor } = await modules.client.listPage(request);
-  return { count: keys.length, cursor };
+    const { keys, cursor } = await modules.client.listPage(request);
+    return { count: keys.length, cursor };
+  };
 }

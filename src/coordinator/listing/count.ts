@@ -6,10 +6,7 @@ import { Hedging } from "../engine/hedging.ts";
 import { list, type ListModules, type ListPlan } from "./list.ts";
 import { queryCounts } from "./query-counts.ts";
 
-/**
- * How many pages of a listing each step of a request covers. They start small, because the replicas may differ in every
- * partition: the first step then costs about as much as one page, and so fits into any timeout in which a page does.
- */
+/** How many pages of a listing each step of a request covers. They start small, in case the replicas differ. */
 const STEP_PAGES = [1, 4, 16, 16, 16, 16, 16, 16] as const;
 /** No further step begins after this long, or after this share of the timeout. */
 const STEPS_MS_MAX = 250;
@@ -57,37 +54,42 @@ export async function count(plan: CountPlan, modules: CountModules): Promise<Cou
   const halfway = deadline.halfway(begun);
   const hasLeft = (): boolean => plan.hasLeft?.() === true;
   let total: Counted = { count: 0, last: plan.range.after, acked: Infinity, work: 0 };
+  let asksReplicas = plan.canReplicasCount && plan.groups.length > 0;
   for (const pages of STEP_PAGES) {
-    const range = { ...plan.range, after: total.last };
-    // The first step always ends, so that the cursor moves. A client that has only half-closed looks like one that left.
-    const givesUp = (): boolean => pages > 1 && (hasLeft() || clock.now() > halfway);
-    const step = await countStep({ ...plan, range }, { pages, givesUp }, modules);
-    if (step === undefined) break;
-    total = sumOf(total, step);
+    const rest = { ...plan, range: { ...plan.range, after: total.last } };
+    if (asksReplicas) {
+      // A client that has only half-closed its connection looks like one that has left, and needs some progress too.
+      const givesUp = (): boolean => pages > 1 && (hasLeft() || clock.now() > halfway);
+      const step = await countAtReplicas(rest, { pages, givesUp }, modules);
+      asksReplicas = "count" in step;
+      total = "count" in step ? sumOf(total, step) : { ...total, work: total.work + step.work };
+      if (!asksReplicas && givesUp()) break;
+    }
+    if (!asksReplicas) total = sumOf(total, await countByListing(rest, modules));
     if (total.last === undefined || clock.now() > stepsUntil || hasLeft()) break;
   }
   return total;
 }
 
-/** @returns undefined if it has given up */
-async function countStep(
+/** @returns only what it has cost, if it has given up */
+async function countAtReplicas(
   plan: CountPlan,
   { pages, givesUp }: { readonly pages: number; readonly givesUp: () => boolean },
   modules: CountModules,
-): Promise<Counted | undefined> {
-  if (!plan.canReplicasCount || plan.groups.length === 0) return countByListing(plan, modules);
-  const counts = await queryCounts(
+): Promise<Counted | Pick<Counted, "work">> {
+  const { counts, work } = await queryCounts(
     { ...plan, keysMax: pages * plan.limit, aliveAt: modules.timestamps.latest(plan.clock) },
     { ...modules, hedging: modules.countHedging },
   );
-  if (counts === undefined) return countByListing(plan, modules);
+  // A step counts only if all of its disputed keys are listed. The first must fit into any timeout in which a page does.
+  if (counts === undefined || (pages === 1 && counts.disputedKeys >= plan.limit)) return { work };
   const { through, disputed } = counts;
   const groups = partsOf(plan.groups, (partition) => disputed.has(partition));
   const clock = Math.max(plan.clock, counts.clock) as HlcTimestamp;
   const range = rangeThrough(plan.range, through);
-  let total: Counted = { ...counts, last: range.after };
+  let total: Counted = { ...counts, work, last: range.after };
   for (let isListed = groups.length === 0; !isListed; isListed = total.last === undefined) {
-    if (givesUp()) return undefined;
+    if (givesUp()) return { work: total.work };
     const rest = { ...plan, groups, clock, range: { ...range, after: total.last } };
     total = sumOf(total, await countByListing(rest, modules));
   }

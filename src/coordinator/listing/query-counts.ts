@@ -36,10 +36,11 @@ export interface ReplicaCounts {
   readonly count: number;
   /** The other partitions. */
   readonly disputed: ReadonlySet<number>;
+  /** The most keys that a replica has counted in each of those, in total. */
+  readonly disputedKeys: number;
   /** The highest clock reading among the replicas. */
   readonly clock: HlcTimestamp;
   readonly acked: number;
-  readonly work: number;
 }
 
 /**
@@ -49,13 +50,13 @@ export interface ReplicaCounts {
  * pilot, counts first, and the others then count up to where it has stopped. If one of them stops earlier, that becomes
  * the end, and those that went beyond it count again.
  *
- * @returns undefined if the replicas have reached no common end
+ * @returns no `counts` if the replicas have reached no common end
  * @throws KvError `read-unavailable`, `read-timeout`
  */
 export async function queryCounts(
   query: CountQuery,
   modules: ListModules,
-): Promise<ReplicaCounts | undefined> {
+): Promise<{ readonly counts?: ReplicaCounts; readonly work: number }> {
   const { range, groups, keysMax, opContext } = query;
   const pilot = await queryGroups(
     {
@@ -67,19 +68,22 @@ export async function queryCounts(
     modules,
   );
   let { pages } = pilot;
+  let scanned = scannedIn(pages);
   for (let attempts = 0; ; attempts++) {
     const [through] = pages.flatMap((page) => page.through ?? []).toSorted(orderOf(range));
     const aligned = pages.filter((page) => endsAt(page, through));
     const open = groups
       .map((group) => ({ ...group, responded: nodesOf(pagesOf(group, aligned)) }))
       .filter((group) => group.responded.length < readsNeeded(group));
-    if (open.length === 0) return { through, ...compare(groups, aligned, modules) };
-    if (attempts === ATTEMPTS_MAX) return undefined;
+    const work = scanned / Math.max(...groups.map(readsNeeded));
+    if (open.length === 0) return { counts: { through, ...compare(groups, aligned, modules) }, work };
+    if (attempts === ATTEMPTS_MAX) return { work };
     const requestFor = requestsOf(
       { ...query, range: rangeThrough(range, through) },
       { keysMax: OTHERS_KEYS_FACTOR * keysMax, msMax: OTHERS_MS_MAX },
     );
     const others = await queryGroups({ groups: open, requestFor, opContext }, modules);
+    scanned += scannedIn(others.pages);
     pages = [...aligned, ...others.pages.map((page) => (page.ended ? { ...page, through } : page))];
   }
 }
@@ -104,6 +108,10 @@ function requestsOf(
   return (partitions) => ({ ...common, partitions });
 }
 
+function scannedIn(pages: readonly NodePage[]): number {
+  return pages.reduce((sum, { scanned = 0 }) => sum + 1 + scanned, 0);
+}
+
 function endsAt({ through }: NodePage, end: Key | undefined): boolean {
   return through === undefined || end === undefined ? through === end : equalBytes(through, end);
 }
@@ -123,22 +131,22 @@ function compare(
   { timestamps }: ListModules,
 ): Omit<ReplicaCounts, "through"> {
   const disputed = new Set<number>();
-  let [count, acked, work] = [0, Infinity, 0];
+  let [count, acked, disputedKeys] = [0, Infinity, 0];
   for (const group of groups) {
     const own = pagesOf(group, pages);
     acked = Math.min(acked, withoutExtra(nodesOf(own).length, group));
-    for (const { scanned = 0, partitions } of own)
-      work += ((1 + scanned) * group.partitions.length) / partitions.length / own.length;
     // A replica whose clock is further ahead than the allowed skew has left out keys that a listing has.
     const isTrusted = own.every(({ clock }) => timestamps.latest(clock) >= clock);
     const replicas = own.flatMap(({ counts }) => counts ?? []);
     assert(replicas.length >= readsNeeded(group), "a quorum has counted each partition");
     for (const partition of group.partitions) {
       const agreed = isTrusted ? agreedCount(partition, replicas) : undefined;
-      if (agreed === undefined) disputed.add(partition);
-      else count += agreed;
+      count += agreed ?? 0;
+      if (agreed !== undefined) continue;
+      disputed.add(partition);
+      disputedKeys += Math.max(...replicas.map((counts) => counts.get(partition)?.keys ?? 0));
     }
   }
   const clock = Math.max(NO_TIMESTAMP, ...pages.map((page) => page.clock)) as HlcTimestamp;
-  return { count, disputed, clock, acked, work };
+  return { count, disputed, disputedKeys, clock, acked };
 }

@@ -138,9 +138,7 @@ export function boundsIn(
   through?: Key,
 ): { readonly after: Uint8Array; readonly before: Uint8Array; readonly reverse: boolean } {
   const { prefix, reverse = false } = range;
-  // `through` is inclusive, so the exclusive bound is the next possible key in the direction of the listing.
-  const beyond = through && (reverse ? keyBelow(through) : concatBytes([through, NEXT_KEY]));
-  const before = beyond ?? range.before;
+  const { before } = rangeThrough(range, through);
   const [low, high] = reverse ? [before, range.after] : [range.after, before];
   const begin = recordKeyIn(partition, range, prefix);
   return {

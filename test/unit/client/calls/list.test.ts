@@ -161,36 +161,37 @@ describe("client.countKeys()", () => {
   const sentTo = ({ requests }: FakeNode) =>
     requests.map(({ query }) => [query.has("count"), query.get("cursor"), query.get("limit")]);
 
-  test("adds up the pages, and lists one from a node that cannot count", async () => {
+  test("adds up the pages, and lists the rest once a node cannot count", async () => {
     await using node = await FakeNode.open(
       counted(5_000, "c1"),
       () => problem("parameter-invalid"),
       () => page([{ key: "a" }], "c2"),
-      counted(20, null),
+      () => page([{ key: "b" }], null),
     );
     await using client = new KvClient({ endpoints: [node.url] });
-    expect(await client.countKeys()).toBe(5_021);
+    expect(await client.countKeys()).toBe(5_002);
     expect(sentTo(node)).toEqual([
       [true, null, null],
       [true, "c1", null],
       [false, "c1", null],
-      [true, "c2", null],
+      [false, "c2", null],
     ]);
   });
 
   test("stops at the limit, and lists if that is near", async () => {
-    await using node = await FakeNode.open(counted(5_000, "c1"), counted(5_000, "c1"), () =>
+    await using node = await FakeNode.open(counted(50_000, "c1"), counted(50_000, "c1"), () =>
       page([{ key: "a" }], "c2"),
     );
     await using client = new KvClient({ endpoints: [node.url] });
-    expect(await client.countKeys({ limit: 2_000 })).toBe(2_000);
-    expect(await client.countKeys({ limit: 5_001 })).toBe(5_001);
+    expect(await client.countKeys({ limit: 40_000 })).toBe(40_000);
+    expect(await client.countKeys({ limit: 50_001 })).toBe(50_001);
     expect(sentTo(node).at(-1)).toEqual([false, "c1", "1"]);
   });
 
   test("starts again if another site rejects the cursor", async () => {
     await using node = await FakeNode.open(
       counted(5, "c1"),
+      () => problem("cursor-invalid"),
       () => problem("cursor-invalid"),
       counted(7, null),
     );

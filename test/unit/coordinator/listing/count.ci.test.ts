@@ -93,6 +93,13 @@ describe("a count (N=3 R=W=2)", () => {
     expect(listedPartitions(cluster)).toEqual([7]);
   });
 
+  test("through a replica that has missed all keys, makes progress in the time of two pages", async () => {
+    const cluster = await VirtualCluster.open();
+    const [n1, n3] = [cluster.node(1), cluster.node(3)];
+    await without(cluster, n3, () => Promise.all(KEYS.map((key) => n1.put(key, "value"))));
+    expect(await countOf(cluster, n3, { limit: 2, timeoutMs: 12 })).toBe(120);
+  });
+
   test.each(["lww", "siblings", "strong"] as const)(
     "of a bucket in mode %s is exact through a stale replica, with tombstones and expired keys",
     async (mode) => {
