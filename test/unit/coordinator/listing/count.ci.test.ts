@@ -128,11 +128,11 @@ describe("a count (N=3 R=W=2)", () => {
   test("leaves out a key whose live siblings on two replicas have each been deleted on the other", async () => {
     const cluster = await VirtualCluster.open({ bucket: { mode: "siblings" } });
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const puts = [n1, n3].map((node) => node.put("key", node.id, { w: "all" }));
+    const [first, second] = await cluster.run(Promise.all(puts));
     cluster.cut([n1], [n2, n3]);
-    const first = await cluster.run(n1.put("key", "a", { w: 1 }));
-    const second = await cluster.run(n3.put("key", "b"));
-    await cluster.run(n1.delete("key", { context: second.context, w: 1 }));
-    await cluster.run(n3.delete("key", { context: first.context }));
+    await cluster.run(n1.delete("key", { context: first?.context, w: 1 }));
+    await cluster.run(n3.delete("key", { context: second?.context }));
     const alone = [await countOf(cluster, n1, { r: 1 }), await countOf(cluster, n3, { r: 1 })];
     cluster.heal([n1], [n2, n3]);
     await cluster.untilConnected();
