@@ -76,7 +76,8 @@ export async function queryCounts(
       .map((group) => ({ ...group, responded: nodesOf(pagesOf(group, aligned)) }))
       .filter((group) => group.responded.length < readsNeeded(group));
     const work = scanned / Math.max(...groups.map(readsNeeded));
-    if (open.length === 0) return { counts: { through, ...compare(groups, aligned, modules) }, work };
+    if (open.length === 0)
+      return { counts: { through, ...compare(groups, aligned, modules) }, work };
     if (attempts === ATTEMPTS_MAX) return { work };
     const requestFor = requestsOf(
       { ...query, range: rangeThrough(range, through) },

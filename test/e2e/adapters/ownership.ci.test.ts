@@ -98,6 +98,8 @@ test("a session store's length includes the keys of others only if it is exclusi
   const shared = { ...options, prefix: "app/" };
   await sessions(shared).set("a");
   for (const key of ["app/b", "other"]) await client.put(key, "text", { bucket: "sessions" });
-  const stores = [false, true].map((exclusive) => createSessionStore(session, { ...shared, exclusive }));
-  expect(await Promise.all(stores.map(({ length }) => promisify(length)()))).toEqual([1, 2]);
+  const stores = [false, true].map((exclusive) =>
+    createSessionStore(session, { ...shared, exclusive }),
+  );
+  expect(await Promise.all(stores.map((store) => promisify(store.length)()))).toEqual([1, 2]);
 });

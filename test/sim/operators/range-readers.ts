@@ -149,7 +149,13 @@ export class RangeReaders {
   #anyQuery(): Query {
     const query = this.#anyListing();
     if (this.#rng.below(5) > 0) return query;
-    return { ...query, delimiter: undefined, withValues: false, withMetadata: false, countsOnly: true };
+    return {
+      ...query,
+      delimiter: undefined,
+      withValues: false,
+      withMetadata: false,
+      countsOnly: true,
+    };
   }
 
   #anyListing(): Query {

@@ -284,11 +284,14 @@ test.each([
   ["lww", false],
   ["siblings", false],
   ["strong", true],
-] as const)("a dry run in mode %s deletes nothing, and lists all keys only to spare locks", async (mode, listsAll) => {
-  const { run, deleted, lists, progress } = scripted({ bucket: { mode } });
-  expect(await run({ dryRun: true })).toMatchObject({ deleted: 35 });
-  expect([deleted, progress.at(-1)?.deleted, lists.length > 1]).toEqual([[], 35, listsAll]);
-});
+] as const)(
+  "a dry run in mode %s deletes nothing, and lists all keys only to spare locks",
+  async (mode, listsAll) => {
+    const { run, deleted, lists, progress } = scripted({ bucket: { mode } });
+    expect(await run({ dryRun: true })).toMatchObject({ deleted: 35 });
+    expect([deleted, progress.at(-1)?.deleted, lists.length > 1]).toEqual([[], 35, listsAll]);
+  },
+);
 
 test("includeLeases deletes a listed lease, but spares a key that becomes a lock after the listing", async () => {
   const guards = new Map<number, unknown>();

@@ -123,7 +123,12 @@ export const list: fc.Arbitrary<PeerRequest & { kind: "list" }> = fc
     entriesMax: fc.integer({ min: 1, max: LIST_ENTRIES_MAX }),
     withRecent: fc.boolean(),
     aliveAt: fc.option(timestamp, { nil: undefined }),
-    extension: fc.constantFrom({}, { namesOnly: true }, { delimiter: Buffer.from("::") }, {count: { keysMax: 64_000, msMax: 100, comparesRecords: true }}),
+    extension: fc.constantFrom(
+      {},
+      { namesOnly: true },
+      { delimiter: Buffer.from("::") },
+      { count: { keysMax: 64_000, msMax: 100, comparesRecords: true } },
+    ),
   })
   .map(({ partitions, entriesMax, withRecent, aliveAt, extension, ...range }) => ({
     kind: "list",
