@@ -65,7 +65,7 @@ export class Coverage {
   checkPurge({ marker }: KeyHistory): void {
     if (marker === undefined || this.#scopeBytes < marker.scopeBytes) return;
     this.earliestMs = Math.max(this.earliestMs, Math.ceil(marker.coveredFrom / TIMESTAMPS_PER_MS));
-    this.check(marker.coveredFrom, "it was purged");
+    this.check(marker.coveredFrom, "the history was purged");
   }
 
   /** @throws KvError `history-not-covered` */
@@ -81,6 +81,6 @@ export class Coverage {
    */
   checkRecorded({ origin, timestamp }: Version): void {
     if (origin === undefined && timestamp <= this.#switchedBy)
-      this.check(timestamp, "a key was written while it was being turned on");
+      this.check(timestamp, "a key was written while the history was being turned on");
   }
 }
