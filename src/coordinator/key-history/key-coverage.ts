@@ -41,7 +41,7 @@ export class Coverage {
     this.bucketFrom = timestampOfMs(this.earliestMs);
     const cause =
       this.earliestMs === bucket.historySinceMs
-        ? "it was turned on or extended later"
+        ? "the history was turned on or extended later"
         : `the bucket keeps replaced versions for only ${bucket.historySeconds} s`;
     this.check(this.bucketFrom, cause);
   }

@@ -161,7 +161,7 @@ describe.each(MODES)("in a %s bucket", (mode) => {
       "harmless",
     ]);
     for (const scope of ["p/k", "p/*"])
-      expect((await cluster.errorOf(snapshotOf(n3, scope, at))).message).toContain("it was purged");
+      expect((await cluster.errorOf(snapshotOf(n3, scope, at))).message).toContain("was purged");
     expect(await cluster.run(snapshotOf(n3, "*", at))).toEqual({ q: "kept 2" });
     expect(await cluster.run(snapshotOf(n3, "p/k", purged))).toEqual({ "p/k": "harmless" });
     await cluster.time.runUntil(() => !cluster.nodes.some((node) => stores(node, "secret")));
