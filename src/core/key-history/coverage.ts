@@ -68,7 +68,7 @@ export function limitedByHistory(
 }
 
 export function historyOff(bucket: BucketName): KvError {
-  const detail = `bucket '${bucket}' keeps no history; to record one from now on, run 'kv bucket set ${bucket} --history 7d'`;
+  const detail = `to record one from now on, run 'kv bucket set ${bucket} --history 7d'`;
   return new KvError("history-off", detail);
 }
 

@@ -27,9 +27,11 @@ export function momentOf(text: string): Moment | undefined {
   const timestamp = timestampOfEtag(`"${ETAG.exec(text)?.[2]}"`);
   if (timestamp !== undefined) return { kind: "version", timestamp };
   const [, day, time, zone = ""] = TIME.exec(text) ?? [];
+  // oxlint-disable-next-line no-restricted-globals -- parses a time, and reads no clock
   const ms = Date.parse(`${day}T${time}${zone.replace(" ", "+").toUpperCase()}`);
   if (day === undefined || Number.isNaN(ms)) return undefined;
   // `Date.parse` turns 30 February into a day in March.
+  // oxlint-disable-next-line no-restricted-globals -- as above
   return new Date(day).toISOString().startsWith(day) ? { kind: "time", ms } : undefined;
 }
 

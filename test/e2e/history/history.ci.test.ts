@@ -2,6 +2,7 @@
 import { mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
+import { request } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { changedKeys } from "../../../src/cli/history/changed-keys.ts";
 import { KeyRollback, type RollbackClient } from "../../../src/cli/history/key-rollback.ts";
@@ -278,7 +279,15 @@ test("all pages of a listing at an age are of one moment", async () => {
     await ada.put("pages/2", "new", { bucket });
   }
   expect(texts).toEqual(["old", "old"]);
-  const url = `${cluster.node("n1").url}/v1/history/strong?prefix=`;
+});
+
+test("an empty variable neither purges nor lists a whole bucket", async () => {
+  const { url: node } = cluster.node("n1");
+  const read = await request(`${node}/v1/kv/strong/?at=0s+ago&timeout=9000`, {
+    headers: bearer(tokens.ada),
+  });
+  expect(await read.body.json()).toMatchObject({ code: "key-invalid" });
+  const url = `${node}/v1/history/strong?prefix=`;
   const purge = await fetch(url, { method: "DELETE", headers: bearer(tokens.ada) });
   expect([purge.status, await purge.text()]).toEqual([400, expect.stringContaining("all=true")]);
 });

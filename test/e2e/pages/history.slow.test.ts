@@ -8,7 +8,10 @@ import { usersFile } from "../users/support.ts";
 test.skipIf(!needs("chromium"))("the console compares versions, and restores one", async () => {
   const bucket = "config";
   const tokens = await usersFile();
-  await using cluster = await startCluster({ nodes: 1, nodeOptions: { initialUsers: tokens.file } });
+  await using cluster = await startCluster({
+    nodes: 1,
+    nodeOptions: { initialUsers: tokens.file },
+  });
   const settingsOf = (token: string) => ({ endpoints: cluster.urls, token, timeoutMs: 60_000 });
   await using ada = new KvClient(settingsOf(tokens.ada));
   await using shop = new KvClient(settingsOf(tokens.shop));

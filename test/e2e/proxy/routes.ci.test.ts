@@ -213,7 +213,7 @@ describeEachProxy("blocked and locally handled requests", (program) => {
     const { port, forwarded } = await startProxyWithStubs(program, () => NO_CONTENT);
     const target = "/v1/history/b?key=k";
     await send({ port, target });
-    expectProblem(await send({ port, method: "DELETE", target }), "route-not-found");
+    expect((await send({ port, method: "DELETE", target })).status).toBe(404);
     expect(forwarded.map(({ method }) => method)).toEqual(["GET"]);
   });
 

@@ -12,7 +12,10 @@ const { simulate, startTestCluster } =
 type Body = (cluster: Testing.Cluster) => Promise<void>;
 
 const IDS = ["n1", "n2", "n3"];
-const OPTIONS = { antiEntropy: false, buckets: { strong: { mode: "strong" }, config: { historySeconds: 3_600 } } } as const;
+const OPTIONS = {
+  antiEntropy: false,
+  buckets: { strong: { mode: "strong" }, config: { historySeconds: 3_600 } },
+} as const;
 const shared = await startTestCluster(OPTIONS);
 afterAll(() => shared.close());
 

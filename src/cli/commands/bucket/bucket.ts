@@ -71,28 +71,7 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell): void {
         : "Changes the given properties. A new n takes effect once every key has that many " +
             "copies; r and w are adjusted to it unless they are given. Until then, the present n cancels the change.",
     );
-  for (const name of NAMES) {
-    const { doc, fixed, choices, modes, size } = PROPERTIES[name];
-    const facts = [
-      ...(modes === undefined ? [] : [`mode ${modes.join(" or ")}`]),
-      ...(isNew ? [`${defaultOf(name)} unless given`] : []),
-    ];
-    const where = facts.length === 0 ? "" : ` (${facts.join("; ")})`;
-    // Accepted even where it cannot change: the nodes say why, while "unknown option" would not.
-    const option = new Option(`${flagOf(name)} <${size ? "SIZE" : "VALUE"}>`, `${doc}${where}`);
-    // The HTTP API takes no units.
-    if (size)
-      option.argParser(flagParser((text) => (text === "none" ? text : `${byteSize(size)(text)}`)));
-    option.hideHelp((!isNew && fixed === true && name !== "n") || name === "historySeconds");
-    // For completion and help only: `choices()` would reject values that the nodes should validate.
-    if (choices !== undefined) option.argChoices = [...choices];
-    command.addOption(option);
-  }
-  command.addOption(
-    new Option("--history <DURATION>", `${PROPERTIES.historySeconds.doc}; such as 90m or 7d`)
-      .argParser(historySecondsText)
-      .conflicts("historySeconds"),
-  );
+  addPropertyOptions(command, verb);
   if (!isNew) {
     command
       .option("--dry-run", "with --n: change nothing; show what each member would store and copy")
@@ -143,6 +122,32 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell): void {
     }
     return EXIT.ok;
   });
+}
+
+function addPropertyOptions(command: KvCommand, verb: "create" | "set"): void {
+  const isNew = verb === "create";
+  for (const name of NAMES) {
+    const { doc, fixed, choices, modes, size } = PROPERTIES[name];
+    const facts = [
+      ...(modes === undefined ? [] : [`mode ${modes.join(" or ")}`]),
+      ...(isNew ? [`${defaultOf(name)} unless given`] : []),
+    ];
+    const where = facts.length === 0 ? "" : ` (${facts.join("; ")})`;
+    // Accepted even where it cannot change: the nodes say why, while "unknown option" would not.
+    const option = new Option(`${flagOf(name)} <${size ? "SIZE" : "VALUE"}>`, `${doc}${where}`);
+    // The HTTP API takes no units.
+    if (size)
+      option.argParser(flagParser((text) => (text === "none" ? text : `${byteSize(size)(text)}`)));
+    option.hideHelp((!isNew && fixed === true && name !== "n") || name === "historySeconds");
+    // For completion and help only: `choices()` would reject values that the nodes should validate.
+    if (choices !== undefined) option.argChoices = [...choices];
+    command.addOption(option);
+  }
+  command.addOption(
+    new Option("--history <DURATION>", `${PROPERTIES.historySeconds.doc}; such as 90m or 7d`)
+      .argParser(historySecondsText)
+      .conflicts("historySeconds"),
+  );
 }
 
 function addList(group: KvCommand, shell: Shell): void {

@@ -70,6 +70,8 @@ export function addRollback(program: KvCommand, shell: Shell): void {
     else if (Object.values(totals).every((count) => count === 0))
       await output.note(`no write of ${subject} since ${end.to}`);
     else if (dryRun) await output.note(`to apply this, use --to ${end.to} without --dry-run`);
+    if (totals.restored + totals.deleted === 0 && /[*?]/.test(flags.prefix ?? ""))
+      await output.note("a prefix has no wildcards: * and ? match only themselves");
     if (undoTo !== undefined) {
       const without = by === undefined ? "" : ", and with your own user after --by";
       await output.note(`to undo this rollback, run it with --to ${undoTo}${without}`);

@@ -902,7 +902,9 @@ describe("a real node", () => {
     const anywhere = api.root["x-headers-anywhere"] as readonly string[];
     for (const operation of operations) {
       for (const [id, parameter] of known) {
-        const overrides = requestWith(parameter, operation);
+        // Parameters of different operations may share a name.
+        const own = operation.parameters.find((it) => `${it.in} ${it.name}` === id);
+        const overrides = requestWith(own ?? parameter, operation);
         if (overrides === undefined) continue;
         const { body, status } = await callOperation(withBody(operation), node.port, overrides);
         const isAnywhere =
@@ -977,7 +979,8 @@ function requestWith(
     const headers = id.startsWith("putKey") ? { "If-Match": "*" } : {};
     return { ...overrides, query: "?lease&ttl=1", headers };
   }
-  if (place === "query") return { ...overrides, query: `?${name}=${String(example ?? "").replaceAll(" ", "+")}` };
+  if (place === "query")
+    return { ...overrides, query: `?${name}=${String(example ?? "").replaceAll(" ", "+")}` };
   // A retried increment needs a write id.
   if (name === "KV-Attempt") return { ...overrides, headers: { [name]: "1" } };
   if (place === "header" && name.startsWith("KV-")) {
