@@ -14,6 +14,8 @@ import type { ConfigClient } from "./config-client.ts";
 
 /** How long an operation waits for a newer configuration that a peer has announced. */
 const CATCH_UP_MS_MAX = 2_000;
+/** The limit for fetching one doubles after each timeout, up to this: with many users, it has several megabytes. */
+const FETCH_MS_MAX = 64_000;
 /** How long a configuration change waits for the baseline. A new cluster reaches it sooner, if all members are up. */
 const BASELINE_MS_MAX = 5_000;
 const RETRY_AFTER_MS = 1_000;
@@ -76,6 +78,7 @@ export class ConfigManager {
   /** The stored configuration includes this node. `isMember` also covers a removal that only peers have reported. */
   #isListed = true;
   #isFetching = false;
+  #fetchMs = CATCH_UP_MS_MAX;
   /** The end of the queue of writes, which run one at a time. It never rejects. */
   #lastWrite: Promise<void> = Promise.resolve();
   /** Each ends one pending wait, if its condition holds now. */
@@ -326,7 +329,9 @@ export class ConfigManager {
     this.#isFetching = true;
     try {
       const { client, clock } = this.#modules;
-      const response = await client.send(peer, { ask: "get" }, clock.now() + CATCH_UP_MS_MAX);
+      const response = await client.send(peer, { ask: "get" }, clock.now() + this.#fetchMs);
+      const isLate = response.kind !== "ok" && response.reason === "deadline";
+      this.#fetchMs = isLate ? Math.min(2 * this.#fetchMs, FETCH_MS_MAX) : CATCH_UP_MS_MAX;
       if (response.kind !== "ok") return;
       const fetched = response.value;
       if (fetched.version > this.current.version && !keepsFinalisation(fetched, this.current)) {

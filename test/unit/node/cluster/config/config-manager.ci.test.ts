@@ -9,6 +9,7 @@ import {
   type ClusterConfig,
 } from "../../../../../src/core/layout/cluster-config.ts";
 import { BASELINE, FORMAT_RELEASE } from "../../../../../src/core/releases/release.ts";
+import type { ConfigClient } from "../../../../../src/node/cluster/config/config-client.ts";
 import { ConfigManager } from "../../../../../src/node/cluster/config/config-manager.ts";
 import { CurrentConfig } from "../../../../../src/node/replica/store/current-config.ts";
 import {
@@ -27,13 +28,14 @@ function configManagerOf(
   self: string,
   { clusterConfig, isStored }: FoundConfig,
   put: (write: StorageWrite) => Promise<void> = () => Promise.resolve(),
+  send: ConfigClient["send"] = () => Promise.reject(new Error("unexpected request")),
 ): ConfigManager {
   return new ConfigManager({
     self: parseNodeId(self),
     includesSelf: (by) => isMember(by, parseNodeId(self)),
     clock: new VirtualTime({ drain }).clock(),
     telemetry: new RecordingTelemetry(),
-    client: { send: () => Promise.reject(new Error("unexpected request")) },
+    client: { send },
     current: new CurrentConfig(clusterConfig),
     membership: {
       onConfig: () => [],
@@ -110,6 +112,20 @@ test("a node stops waiting for a newer configuration if the only peer that had i
   configManager.onHeartbeatResponse(n1, 0);
   await caughtUp;
   expect(configManager.isBehind).toBe(false);
+});
+
+test("a configuration that takes 7 s to arrive is fetched at the third attempt", async () => {
+  const clusterConfig = finalisedConfig("n1=h:1,n2=h:2");
+  const send: ConfigClient["send"] = async (_member, _query, deadline) =>
+    deadline < 7_000
+      ? { kind: "unknown", reason: "deadline" }
+      : { kind: "ok", value: { ...clusterConfig, version: 2 } };
+  const configManager = configManagerOf("n1", { clusterConfig, isStored: true }, undefined, send);
+  for (const version of [1, 1, 2]) {
+    configManager.onHeartbeatResponse(parseNodeId("n2"), 2);
+    await drain();
+    expect(configManager.current.version).toBe(version);
+  }
 });
 
 test("a node whose peer list names none of the current members does not form a cluster of its own", async () => {
