@@ -11,6 +11,7 @@ import {
   partitionsInBitmap,
   writePartitionBitmap,
 } from "../layout/partition-bitmap.ts";
+import { beginsWith } from "../listing/key-range.ts";
 import type { LogPosition } from "../messages/changes.ts";
 
 // The cursor of a change feed, and its encoding for clients. Nodes keep no state for a subscriber, so the cursor holds
@@ -269,6 +270,9 @@ function decode({ feed, clusterConfig, members }: CursorScope, bytes: Uint8Array
     const snapshotUpTo = timestampIn(reader);
     const sharedBytes = hasIdentity ? reader.u16() : 0;
     const after = keyIn(reader, feed.prefix.subarray(0, sharedBytes));
+    // Anyone can write a cursor. A snapshot that resumed below its prefix would list keys that the user may not read.
+    if (after !== undefined && !beginsWith(after, feed.prefix))
+      throw new DecodeError("the position is outside the prefix");
     snapshot = { deliveredUpTo: snapshotUpTo, after, hasCopy: (flags & HAS_COPY) !== 0 };
   }
   const positions = positionsIn(reader, { hasIdentity });

@@ -10,7 +10,7 @@ import {
   type ChangeCursor,
   type CursorScope,
 } from "../../../../src/core/changes/change-cursor.ts";
-import { utf8 } from "../../../../src/core/encoding/bytes.ts";
+import { concatBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey, parseNodeId } from "../../../../src/core/ids.ts";
 import type { HlcTimestamp } from "../../../../src/core/hlc.ts";
 import type { LogPosition } from "../../../../src/core/messages/changes.ts";
@@ -55,8 +55,8 @@ const cursor: fc.Arbitrary<ChangeCursor> = fc.record({
       deliveredUpTo: timestamp,
       after: fc.option(
         fc.oneof(
-          key,
-          fc.constantFrom("a", "a/", "a/b").map((text) => parseKey(utf8(text))),
+          key.map((rest) => parseKey(concatBytes([FEED.prefix, rest.subarray(0, 1_000)]))),
+          fc.constantFrom("a/", "a/b").map((text) => parseKey(utf8(text))),
         ),
         { nil: undefined },
       ),
@@ -71,6 +71,20 @@ describe.each([
   ["without", textWithoutIdentity],
 ])("a change feed cursor %s a cluster identity", (_name, textOf) => {
   const scope = scopeOf();
+
+  test.each(["a", "0", "b/1"])(
+    "is invalid if its snapshot resumes at '%s', outside the prefix",
+    (text) => {
+      const snapshot = {
+        deliveredUpTo: 1 as HlcTimestamp,
+        after: parseKey(utf8(text)),
+        hasCopy: false,
+      };
+      expect(() => parseCursor(scope, textOf(scope, { ...SIMPLE_CURSOR, snapshot }))).toThrow(
+        "was not issued",
+      );
+    },
+  );
 
   test("names its data directories to a reader that knows nothing of the cluster", async () => {
     await forAll([cursor], (original) => {
