@@ -51,10 +51,6 @@ export class BucketQuota {
     this.#acceptsEstimatesAt = modules.clock.now() + FIRST_COUNT_MS_MAX;
   }
 
-  get usedBytes(): number {
-    return this.#usedBytes;
-  }
-
   /** Whether the last known size uses up the quota, and a measurement was tried recently. */
   isFull(quotaBytes: number): boolean {
     const ageMs = this.#modules.clock.now() - this.#measuredAt;

@@ -296,13 +296,13 @@ export class Quotas {
   #exceeded(bucket: BucketName, outcome: Outcome = "not-applied"): KvError {
     this.#modules.telemetry.metrics.quotaRejections.with().add();
     const quotaBytes = this.#quotaOf(bucket) ?? 0;
-    const usedBytes = this.#quotas.all.get(bucket)?.usedBytes ?? 0;
     const allowance = leaseAllowanceOf(quotaBytes);
     const leases =
       this.#quotas.leases.get(bucket)?.isFull(allowance) === true
         ? `; its leases have also used up their allowance of ${allowance} bytes`
         : "";
-    const detail = `bucket '${bucket}' stores about ${usedBytes} bytes, and its quota is ${quotaBytes}${leases}; delete keys or raise quotaBytes`;
+    // No size, because the writer may have a grant for only a part of the bucket.
+    const detail = `bucket '${bucket}' may store ${quotaBytes} bytes${leases}; delete keys or raise quotaBytes`;
     return new KvError("quota-exceeded", detail, { outcome });
   }
 }
