@@ -1221,6 +1221,71 @@ paths:
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
         "503": { $ref: "#/components/responses/Problem503" }
+  /v1/user/{name}:
+    parameters:
+      - name: name
+        in: path
+        required: true
+        schema: { type: string, minLength: 1, maxLength: 64 }
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+      - $ref: "#/components/parameters/Timeout"
+    get:
+      operationId: exportUser
+      tags: [users]
+      summary: Get one user with the hash of its token
+      responses:
+        "200": { $ref: "#/components/responses/StoredUser" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+    head:
+      operationId: headUser
+      tags: [users]
+      summary: Same as GET, without the body
+      responses:
+        "200": { $ref: "#/components/responses/StoredUser" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+    put:
+      operationId: replaceUser
+      tags: [users]
+      summary: Add, change or remove one user
+      description: |
+        Send the edited body of the GET. If this user may have changed since its `revision`, the error is
+        `users-changed`: read it again. Changes of other users do not conflict. Idempotent.
+      parameters:
+        - $ref: "#/components/parameters/ContentDigest"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: "#/components/schemas/StoredUser" }
+      responses:
+        "200": { $ref: "#/components/responses/UserReplaced" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "413": { $ref: "#/components/responses/Problem413" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
   /v1/upgrade/{release}:
     parameters:
       - $ref: "#/components/parameters/Release"
@@ -1528,7 +1593,7 @@ paths:
       tags: [operators]
       summary: Estimate the keys and bytes of each bucket and member
       description: |
-        Needs no quorum, and responds within about 1.5 seconds. Only the buckets that the user may access are listed and
+        Needs no quorum, and responds within about 1.5 seconds. Only the buckets that the user may read in full are
         counted. Members count on request, at a limited rate, so the figures can lag behind writes.
       responses:
         "200": { $ref: "#/components/responses/Usage" }
@@ -2955,6 +3020,26 @@ components:
       content:
         application/json:
           schema: { $ref: "#/components/schemas/UserList" }
+    StoredUser:
+      description: One user with the hash of its token
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/StoredUser" }
+    UserReplaced:
+      description: The change applies on every node
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/UserReplaced" }
     StoredUsers:
       description: The users with the hashes of their tokens
       headers:
@@ -3872,13 +3957,19 @@ components:
           type: array
           items:
             type: object
-            required: [name, role, buckets, proof]
+            required: [name, role, grants, buckets, proof]
             additionalProperties: false
             properties:
               name: { type: string }
               role: { enum: [reader, writer, operator] }
+              grants:
+                description: null means that the role applies to all buckets.
+                type: [array, "null"]
+                items: { $ref: "#/components/schemas/Grant" }
               buckets:
-                { type: [array, "null"], items: { type: string }, description: null means all. }
+                description: The buckets to which the role applies, or else the same as `grants`. null means all.
+                type: [array, "null"]
+                items: { type: string }
               proof: { enum: [token, certificate] }
               requestsPerSecond: { type: integer }
         nodesWithFile:
@@ -3899,16 +3990,41 @@ components:
         users:
           description: By name, as in a users file.
           type: object
-          maxProperties: 1000
-          additionalProperties:
-            type: object
-            required: [role]
-            additionalProperties: false
-            properties:
-              role: { enum: [reader, writer, operator] }
-              buckets: { type: array, items: { type: string } }
-              tokenSha256: { type: string, pattern: "^[0-9a-f]{64}$" }
-              requestsPerSecond: { type: integer, minimum: 1 }
+          maxProperties: 10000
+          additionalProperties: { $ref: "#/components/schemas/UserEntry" }
+    StoredUser:
+      type: object
+      required: [revision, user]
+      additionalProperties: false
+      properties:
+        revision: { description: Of all users., type: integer, minimum: 0 }
+        user:
+          description: null if there is no such user, or to remove it.
+          oneOf: [{ $ref: "#/components/schemas/UserEntry" }, { type: "null" }]
+    UserReplaced:
+      type: object
+      required: [revision, nodesWithFile]
+      additionalProperties: false
+      properties:
+        revision: { type: integer }
+        nodesWithFile:
+          description: The reachable nodes that ignore the change, because they run with `--users`.
+          type: array
+          items: { type: string }
+    UserEntry:
+      description: Has either `grants` or `role`. A role without `buckets` applies to all buckets.
+      type: object
+      additionalProperties: false
+      properties:
+        grants: { type: array, items: { $ref: "#/components/schemas/Grant" } }
+        role: { enum: [reader, writer, operator] }
+        buckets: { type: array, items: { type: string } }
+        tokenSha256: { type: string, pattern: "^[0-9a-f]{64}$" }
+        requestsPerSecond: { type: integer, minimum: 1 }
+    Grant:
+      description: "`read:` or `write:`, a bucket, and optionally a slash and a prefix: `write:carts/acme/`."
+      type: string
+      pattern: "^(read|write):[a-z0-9]"
     TransferLimit:
       type: object
       required: [bytesPerSecond]
@@ -4198,6 +4314,10 @@ components:
           properties:
             name: { type: string }
             role: { enum: [reader, writer, operator] }
+            grants:
+              description: Absent if the role applies to all buckets.
+              type: array
+              items: { $ref: "#/components/schemas/Grant" }
             requestsPerSecond: { type: integer, minimum: 1 }
         nodes:
           description: All members, and the coordinator-only nodes that are connected to this node.
@@ -5275,6 +5395,10 @@ components:
         acked: { type: integer }
         retryAfterMs: { type: integer }
         deleted: { type: boolean }
+        prefixes:
+          description: If a listing or change feed reaches beyond the user's grants, the prefixes that it may read.
+          type: array
+          items: { type: string }
         siblings:
           description: The versions that the write would not supersede.
           type: array

@@ -45,7 +45,9 @@ export async function setUpCredentials(
     await addUser("ada", "--role", "operator", "--no-token");
     await actAs(ada, ca);
   } else actWithToken(await addUser("ada", "--role", "operator"), ca);
-  const token = await addUser("shop", "--role", "writer");
+  // Releases up to 0.12.0 lack `--all-buckets` here, but every release has `user set`.
+  const token = await addUser("shop", "--role", "writer", "--buckets", "default");
+  await kv(["user", "set", "shop", "--all-buckets", "--users", users], { command });
   return {
     authority,
     ca,

@@ -85,7 +85,8 @@ function exitCodeOfProblem(error: KvError): number {
   if (error.code === "unauthenticated" || error.code === "forbidden") return EXIT.forbidden;
   // Also for a repeated write: a different write is stored under its id.
   if (error.code === "write-id-reused") return EXIT.conflict;
-  if (error.code === "lock-held") return EXIT.conflict;
+  if (error.code === "lock-held" || error.code === "user-exists") return EXIT.conflict;
+  if (error.code === "user-not-found") return EXIT.notFound;
   if (error.code === "lease-lost") return EXIT.leaseLost;
   if (error.code === "option-invalid" || error.code === "secret-required") return EXIT.usage;
   const { status } = error;

@@ -45,12 +45,27 @@ import { interpretReady, type Readiness } from "./responses/results.ts";
 import { spreadable } from "./arguments.ts";
 import {
   EXPORT_USERS,
+  exportUserCall,
   LIST_USERS,
+  replaceUserCall,
   replaceUsersCall,
+  type ExportedUser,
   type ExportedUsers,
   type UserList,
+  type UserReplaced,
   type UsersReplacement,
 } from "./calls/user-calls.ts";
+import {
+  addUser,
+  changeUser,
+  removeUser,
+  userIn,
+  type SavedUser,
+  type UserCalls,
+  type UserChanges,
+  type UserSettings,
+} from "./user-admin.ts";
+import { listedUser, type ListedUser } from "../core/access/users.ts";
 
 type Perform = <T>(call: ConfigCall<T>, options: RequestOptions) => Promise<T>;
 type RequestOnce = <T>(
@@ -127,9 +142,62 @@ export class Admin {
     return this.#perform(call, without(options, "acceptDataLoss", "dead"));
   }
 
-  /** Lists the users that the cluster stores. Requires the role `operator`, as do `exportUsers` and `replaceUsers`. */
+  /** Lists the users that the cluster stores. Requires the role `operator`, as do all methods for users. */
   async users(options: RequestOptions = {}): Promise<UserList> {
     return this.#perform(LIST_USERS, options);
+  }
+
+  /** Returns one user, or undefined if there is none of this name. */
+  async user(name: string, options: RequestOptions = {}): Promise<ListedUser | undefined> {
+    const user = userIn(name, await this.exportUser(name, options));
+    return user && listedUser(user);
+  }
+
+  /**
+   * Adds a user, and returns its token. Like `changeUser` and `removeUser`, it applies on every node when it returns,
+   * and never undoes the change of a concurrent caller.
+   * @throws KvError `user-exists`
+   */
+  async addUser(
+    name: string,
+    settings: UserSettings,
+    options: RequestOptions = {},
+  ): Promise<SavedUser> {
+    return addUser(this.#userCalls(name, options), settings);
+  }
+
+  /**
+   * Changes the given properties of a user.
+   * @throws KvError `user-not-found`
+   */
+  async changeUser(
+    name: string,
+    changes: UserChanges,
+    options: RequestOptions = {},
+  ): Promise<SavedUser> {
+    return changeUser(this.#userCalls(name, options), changes);
+  }
+
+  /**
+   * Removes a user. Its keys stay.
+   * @throws KvError `user-not-found`
+   */
+  async removeUser(name: string, options: RequestOptions = {}): Promise<UserReplaced> {
+    return removeUser(this.#userCalls(name, options));
+  }
+
+  /** Returns one user with the hash of its token. */
+  async exportUser(name: string, options: RequestOptions = {}): Promise<ExportedUser> {
+    return this.#perform(exportUserCall(name), options);
+  }
+
+  /** Stores or removes one user, if it is unchanged since the exported `revision` (otherwise `users-changed`). Idempotent. */
+  async replaceUser(
+    name: string,
+    replacement: ExportedUser,
+    options: RequestOptions = {},
+  ): Promise<UserReplaced> {
+    return this.#perform(replaceUserCall(name, replacement), options);
   }
 
   /** Returns the users with the hashes of their tokens. */
@@ -224,6 +292,14 @@ export class Admin {
   /** Checks whether the node at this endpoint is ready for requests. Not retried. */
   ready(endpoint: string, options: RequestOptions = {}): Promise<Readiness> {
     return this.#requestOnce(endpoint, "/readyz", options, interpretReady);
+  }
+
+  #userCalls(name: string, options: RequestOptions): UserCalls {
+    return {
+      name,
+      read: () => this.exportUser(name, options),
+      replace: (replacement) => this.replaceUser(name, replacement, options),
+    };
   }
 
   #query<T>(call: ConfigCall<T>, nodeOptions: NodeOptions): Promise<T> {

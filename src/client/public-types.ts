@@ -109,5 +109,12 @@ export type {
 export type { ClusterStatus, UpgradeStatus } from "./calls/cluster-status.ts";
 export type { Member, MemberList, MemberPlace } from "./calls/member-calls.ts";
 export type { Plan, PlanRequest, PlanStatus, TransferLimit } from "./calls/plan-calls.ts";
-export type { ExportedUsers, UserList, UsersReplacement } from "./calls/user-calls.ts";
+export type {
+  ExportedUser,
+  ExportedUsers,
+  UserList,
+  UserReplaced,
+  UsersReplacement,
+} from "./calls/user-calls.ts";
+export type { SavedUser, UserChanges, UserSettings } from "./user-admin.ts";
 export type { KeyExplanation, KeyPlacement } from "./responses/key-explanation.ts";

@@ -73,11 +73,19 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "users-refused": {
     title: "The change conflicts with the users",
-    doc: "The detail gives the cause. A cluster with users needs a secret, and an operator who can log in. A bucket cannot be removed while it is granted to a user. `kv user ls` lists the users.",
+    doc: "The detail gives the cause. A cluster with users needs a secret, and an operator who can log in. A bucket cannot be removed while it is granted to a user. Grants with a prefix need the upgrade to 0.13.0 to be final. `kv user ls` lists the users.",
   },
   "users-changed": {
     title: "The users have changed since they were read",
-    doc: "Read them again, and repeat the change with the new `revision`. `kv user` does that automatically.",
+    doc: "Read them again, and repeat the change with the new `revision`. `kv user` and the client's `admin.changeUser` do that automatically.",
+  },
+  "user-exists": {
+    title: "The name is taken by another user",
+    doc: "The client's `admin.addUser` never replaces a user. If an earlier call added it and its token was lost, call `admin.changeUser` with `newToken`.",
+  },
+  "user-not-found": {
+    title: "The cluster stores no such user",
+    doc: "The client's `admin.changeUser` and `admin.removeUser` need an existing user. `kv user ls` lists the users.",
   },
   "data-at-stake": {
     title: "Acknowledged writes may be lost",
@@ -297,7 +305,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   forbidden: {
     title: "The request is not allowed",
-    doc: "If the detail names your user, that user lacks the role or bucket that the request needs. A node with `--tls-clients verified` requires a certificate signed by the CA in its `--tls-ca`: pass one with `--cert` and `--key` (`KV_CERT`, `KV_KEY`). A cross-origin browser write needs its origin in `--cors-origins`. If the detail names a host name, add it to `--public-names`, or require authentication. Any other 401 or 403 comes from a node's peer port or from a proxy: use the client port, or check the proxy's rules.",
+    doc: "If the detail names your user, that user lacks the role or grant that the request needs; `kv user check` shows what it may do. A listing or change feed must stay within one grant, and `prefixes` lists those of the bucket. A node with `--tls-clients verified` requires a certificate signed by the CA in its `--tls-ca`: pass one with `--cert` and `--key` (`KV_CERT`, `KV_KEY`). A cross-origin browser write needs its origin in `--cors-origins`. If the detail names a host name, add it to `--public-names`, or require authentication. Any other 401 or 403 comes from a node's peer port or from a proxy: use the client port, or check the proxy's rules.",
   },
   "gateway-timeout": {
     title: "No node responded in time",

@@ -36,6 +36,8 @@ export const ERRORS = {
   "members-refused": { status: 409, outcome: "not-applied", retry: "no" },
   "users-refused": { status: 409, outcome: "not-applied", retry: "no" },
   "users-changed": { status: 409, outcome: "not-applied", retry: "no" },
+  "user-exists": { status: undefined, outcome: "not-applied", retry: "no" },
+  "user-not-found": { status: undefined, outcome: "not-applied", retry: "no" },
   "data-at-stake": { status: 409, outcome: "not-applied", retry: "no" },
   "dev-failed": { status: 409, outcome: "not-applied", retry: "no" },
   "profile-in-progress": { status: 409, outcome: "not-applied", retry: "no" },
@@ -162,6 +164,8 @@ export interface ErrorData {
    */
   readonly bucket?: string;
   readonly key?: string | Uint8Array;
+  /** With `forbidden`, for a range: the prefixes under which the user may read in the bucket. */
+  readonly prefixes?: readonly string[];
   /** The key's current ETag, after a failed precondition. */
   readonly etag?: string;
   /** The counter's value, which a rejected increment left unchanged. */

@@ -29,6 +29,7 @@ describe.skipIf(!needs("openssl"))(
     let cluster: Cluster;
     let operatorToken: string;
     let readerToken: string;
+    let tenantToken: string;
 
     beforeAll(async () => {
       folder = await mkdtemp(folderPrefix("test"));
@@ -43,6 +44,13 @@ describe.skipIf(!needs("openssl"))(
         (await kv(["user", "add", ...args, "--users", users])).stdout.toString().trim();
       operatorToken = await addUser("ann", "--role", "operator");
       readerToken = await addUser("shop", "--role", "reader", "--buckets", "carts");
+      tenantToken = await addUser(
+        "acme",
+        "--grant",
+        "write:carts/eu/acme/",
+        "--grant",
+        "read:carts/eu/prices/",
+      );
       await cluster.node("n1").restart({ env: { KV_USERS: users } });
       await cluster.node("n2").restart({ env: { KV_USERS: users, KV_CONSOLE: "off" } });
       await cluster.node("n3").kill();
@@ -152,6 +160,36 @@ describe.skipIf(!needs("openssl"))(
           ).toBe(0);
         } finally {
           await browser.close();
+        }
+      },
+    );
+
+    test.skipIf(!needs("chromium"))(
+      "a tenant walks down to its prefixes, and gets write buttons only where it may write",
+      async () => {
+        const { url } = cluster.node("n1");
+        const headers = { authorization: `Bearer ${operatorToken}` };
+        for (const key of ["eu/acme/1", "eu/prices/1", "eu/globex/1"])
+          await fetch(`${url}/v1/kv/carts/${key}`, { method: "PUT", body: "v", headers });
+        await using browser = await openBrowser();
+        const page = await browser.newPage({ ignoreHTTPSErrors: true });
+        page.setDefaultTimeout(60_000);
+        await page.goto(`${url}/#/keys`);
+        await page.getByLabel("Token").fill(tenantToken);
+        await page.getByRole("button", { name: "Log in" }).click();
+        const rows = page.locator(".rows a");
+        for (const [folder, buttons] of [
+          ["prices/", 0],
+          ["acme/", 2],
+        ] as const) {
+          await rows.getByText("eu/").click();
+          await rows.getByText(folder).waitFor();
+          expect(await rows.allTextContents()).toEqual(["acme/", "prices/"]);
+          await rows.getByText(folder).click();
+          await rows.getByText("1").click();
+          await page.getByRole("button", { name: "Download" }).waitFor();
+          expect(await page.getByText(/^(New key|Delete)$/).count()).toBe(buttons);
+          await page.getByLabel("Breadcrumb").getByText("carts").click();
         }
       },
     );

@@ -139,8 +139,27 @@ describe.skipIf(!needs("openssl"))("three nodes with TLS that verify their clien
   test("the client certificate identifies the user, unless the request has a token", async () => {
     const [users, token] = [join(folder, "users.json"), join(folder, "token")];
     // "issued" is the common name in every certificate of the test CA.
-    await kv(["user", "add", "issued", "--role", "reader", "--no-token", "--users", users]);
-    const { stdout } = await kv(["user", "add", "shop", "--role", "writer", "--users", users]);
+    await kv([
+      "user",
+      "add",
+      "issued",
+      "--role",
+      "reader",
+      "--all-buckets",
+      "--no-token",
+      "--users",
+      users,
+    ]);
+    const { stdout } = await kv([
+      "user",
+      "add",
+      "shop",
+      "--role",
+      "writer",
+      "--all-buckets",
+      "--users",
+      users,
+    ]);
     await writeFile(token, stdout);
     await cluster.node("n3").restart({ env: { KV_USERS: users } });
     await waitConnected(cluster.node("n3"));

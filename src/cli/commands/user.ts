@@ -1,15 +1,24 @@
 import { InvalidArgumentError, Option, type Command } from "commander";
-import { isBucketName, type BucketName } from "../../core/ids.ts";
+import { newToken } from "../../client/user-admin.ts";
 import { userChanges } from "../../core/access/user-changes.ts";
-import { isUserName, ROLES, usersText, type Role, type User } from "../../core/access/users.ts";
+import { isUserName, usersText, type User } from "../../core/access/users.ts";
+import { grantsText } from "../../health/grants-text.ts";
+import { namesText } from "../../health/names.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { KvCommand } from "../kv-command.ts";
 import type { Output } from "../output/output.ts";
-import { listOf } from "../settings/table.ts";
 import { FILE_VARIABLE, NODE_VARIABLE, usersFileOf } from "../settings/users-file.ts";
 import type { Shell } from "../shell.ts";
+import { checkAccess, requestOf, type KeyRequest } from "../users/check-access.ts";
 import { ClusterStore } from "../users/cluster-store.ts";
-import { newToken } from "../users/tokens.ts";
+import {
+  addGrantEdits,
+  addRightsOptions,
+  hasRightsFlag,
+  rightsOf,
+  rightsText,
+  type RightsFlags,
+} from "../users/rights-flags.ts";
 import { fileStore, readUsers, type UsersEdit, type UserStore } from "../users/user-store.ts";
 import { addTimeout } from "../key-options.ts";
 
@@ -19,21 +28,16 @@ interface FileFlags {
   readonly users?: string;
 }
 
-interface RateFlags extends FileFlags {
+interface UserFlags extends FileFlags, RightsFlags {
   readonly requestsPerSecond?: number | "none";
 }
 
-interface AddFlags extends RateFlags {
-  readonly role: Role;
-  readonly buckets?: readonly BucketName[];
+interface AddFlags extends UserFlags {
   /** false: `--no-token`. */
   readonly token: boolean;
 }
 
-interface SetFlags extends RateFlags {
-  readonly role?: Role;
-  readonly buckets?: readonly BucketName[];
-  readonly allBuckets?: boolean;
+interface SetFlags extends UserFlags {
   readonly newToken?: boolean;
 }
 
@@ -47,10 +51,11 @@ export function addUserCommands(program: KvCommand, shell: Shell): void {
     )
     .examples(
       "kv user ls",
-      "kv user add shop --role writer --buckets carts > shop.token",
+      "kv user add shop --grant write:carts/acme/ > shop.token",
       "kv user rm shop",
     );
-  for (const add of [addAdd, addList, addSet, addRemove, addImport, addExport]) add(group, shell);
+  for (const add of [addAdd, addList, addCheck, addSet, addRemove, addImport, addExport])
+    add(group, shell);
   for (const command of group.commands as readonly KvCommand[]) addTimeout(command);
 }
 
@@ -71,13 +76,11 @@ function addAdd(group: KvCommand, shell: Shell): void {
     .command("add")
     .argument("<NAME>", "the user", userName)
     .summary("add a user")
-    .description("Adds a user and prints its token, which is never shown again.")
-    .addOption(roleOption().makeOptionMandatory())
-    .option(
-      "--buckets <NAME,…>",
-      "the buckets whose keys it may read or write; all if not given",
-      buckets,
-    )
+    .description(
+      "Adds a user and prints its token, which is never shown again. Say what it may do with --grant, or with --role " +
+        "and either --buckets or --all-buckets.",
+    );
+  addRightsOptions(command)
     .addOption(rateOption())
     .option(
       "--no-token",
@@ -85,6 +88,7 @@ function addAdd(group: KvCommand, shell: Shell): void {
     )
     .option("--enable", ENABLE_DOC);
   addFile(command).examples(
+    "kv user add acme --grant read:config --grant write:carts/acme/ > acme.token",
     "kv user add shop --role writer --buckets carts,orders --users users.json > shop.token",
     "kv user add prometheus --role reader --buckets '' > prometheus.token   # /metrics alone",
   );
@@ -102,31 +106,29 @@ function addAdd(group: KvCommand, shell: Shell): void {
 
 async function addUser(
   name: string,
-  { role, buckets: named, token: wanted, ...flags }: AddFlags,
+  { token: wanted, ...flags }: AddFlags,
   { output, store }: { readonly output: Output; readonly store: UserStore },
 ): Promise<void> {
-  checkBuckets(role, named);
+  const rights = rightsOf(flags, { name, before: undefined });
   const { token, tokenSha256 } = wanted ? newToken() : {};
-  const user: User = {
-    name,
-    role,
-    buckets: named === undefined ? undefined : new Set(named),
-    tokenSha256,
-    requestsPerSecond: rateOf(flags),
-  };
+  const user: User = { name, ...rights, tokenSha256, requestsPerSecond: rateOf(flags) };
   const edit: UsersEdit = (users, isRetry) => {
     const added = new Map(users).set(name, user);
     if (!users.has(name) || (isRetry && userChanges(users, added).length === 0)) return added;
     throw new CliError(EXIT.conflict, `there is already a user '${name}' in ${store.name}`);
   };
-  await store.change(edit, token);
+  await store.change(name, edit, token);
+  const { role } = rights;
   await output.note(
-    `'${name}' is ${role === "operator" ? "an" : "a"} ${role} in ${store.name}${store.nextStep}`,
+    `'${name}' is ${role === "operator" ? "an" : "a"} ${role} in ${store.name}${rightsText(rights)}${store.nextStep(user)}`,
   );
 }
 
 function addList(group: KvCommand, shell: Shell): void {
-  const command = group.command("ls").summary("list the users").description("Lists the users.");
+  const command = group
+    .command("ls")
+    .summary("list the users")
+    .description("Lists the users and their grants.");
   addFile(command).examples("kv user ls", "kv user ls --users users.json");
   command.run(async (output, _flags: FileFlags, self: Command) => {
     const list = await storeOf(self, output, shell).list();
@@ -135,12 +137,12 @@ function addList(group: KvCommand, shell: Shell): void {
       const rows = list.map((one) => [
         one.name,
         one.role,
-        one.buckets === null ? "all" : one.buckets.join(",") || "none",
         one.proof,
         ...(hasLimits ? [String(one.requestsPerSecond ?? "-")] : []),
+        grantsText(one.grants),
       ]);
       return output.table(
-        ["USER", "ROLE", "BUCKETS", "AUTHENTICATION", ...(hasLimits ? ["REQUESTS/S"] : [])],
+        ["USER", "ROLE", "AUTHENTICATION", ...(hasLimits ? ["REQUESTS/S"] : []), "GRANTS"],
         rows,
       );
     });
@@ -148,23 +150,38 @@ function addList(group: KvCommand, shell: Shell): void {
   });
 }
 
+function addCheck(group: KvCommand, shell: Shell): void {
+  const command = group
+    .command("check")
+    .argument("<NAME>", "the user", userName)
+    .argument("<REQUEST>", "read:BUCKET/KEY or write:BUCKET/KEY", requestOf)
+    .summary("say whether a user may read or write a key")
+    .description(
+      "Says whether a user may read or write a key, and by which grant. Exit code 9: it may not.",
+    );
+  addFile(command).examples("kv user check shop write:carts/acme/42");
+  command.run(async (output, name: string, request: KeyRequest, _: FileFlags, self: Command) => {
+    const store = storeOf(self, output, shell);
+    const user = await store.find(name);
+    if (user === undefined) throw noSuchUser(name, store);
+    return checkAccess(user, request, output);
+  });
+}
+
 function addSet(group: KvCommand, shell: Shell): void {
   const command = group
     .command("set")
-    .argument("<NAME>", "the user")
-    .summary("change a user's role, buckets, rate limit or token")
+    .argument("<NAME>", "the user", userName)
+    .summary("change a user's grants, role, rate limit or token")
     .description(
-      "Changes the given properties of a user. An operator has no list of buckets, so giving it another role needs " +
-        "--buckets or --all-buckets.",
-    )
-    .addOption(roleOption())
-    .option("--buckets <NAME,…>", "replace the list of buckets that it may use", buckets)
-    .addOption(
-      new Option("--all-buckets", "allow every bucket, including later ones").conflicts("buckets"),
-    )
+      "Changes the given properties of a user. --grant, --buckets and --all-buckets replace all of its grants. An " +
+        "operator has none to keep, so giving it another role needs one of them.",
+    );
+  addGrantEdits(addRightsOptions(command))
     .addOption(rateOption())
     .option("--new-token", "print a new token, and revoke the previous one");
   addFile(command).examples(
+    "kv user set shop --add-grant read:prices/eu/",
     "kv user set shop --buckets carts,orders",
     "kv user set shop --new-token > shop.token.new",
     "kv user set east --all-buckets --users users.json",
@@ -172,60 +189,32 @@ function addSet(group: KvCommand, shell: Shell): void {
     "kv user set shop --requests-per-second none",
   );
   command.run(async (output, name: string, flags: SetFlags, self: Command) => {
-    if (
-      (flags.role ??
-        flags.buckets ??
-        flags.allBuckets ??
-        flags.requestsPerSecond ??
-        flags.newToken) === undefined
-    ) {
-      const advice = "Add --role, --buckets, --all-buckets, --requests-per-second or --new-token.";
+    if (!hasRightsFlag(flags) && (flags.requestsPerSecond ?? flags.newToken) === undefined) {
+      const advice =
+        "Add --grant, --add-grant, --remove-grant, --role, --buckets, --all-buckets, --requests-per-second or --new-token.";
       throw new CliError(EXIT.usage, "nothing to change", advice);
     }
     const store = storeOf(self, output, shell);
     const { token, ...hash } = flags.newToken === true ? newToken() : { token: undefined };
-    const edit: UsersEdit = (users) => {
-      const user = users.get(name);
-      if (user === undefined) throw noSuchUser(name, store);
-      return new Map(users).set(name, { ...changedUser(user, flags), ...hash });
+    const rate = flags.requestsPerSecond !== undefined && { requestsPerSecond: rateOf(flags) };
+    let changed: User | undefined;
+    const edit: UsersEdit = (users, isRetry) => {
+      const before = users.get(name);
+      if (before === undefined) throw noSuchUser(name, store);
+      changed = { ...before, ...rightsOf(flags, { name, before, isRetry }), ...rate, ...hash };
+      return new Map(users).set(name, changed);
     };
-    await store.change(edit, token);
-    await output.note(`changed '${name}' in ${store.name}${store.nextStep}`);
+    await store.change(name, edit, token);
+    const rights = changed !== undefined && hasRightsFlag(flags) ? rightsText(changed) : "";
+    await output.note(`changed '${name}' in ${store.name}${rights}${store.nextStep(changed)}`);
     return EXIT.ok;
   });
-}
-
-function changedUser(user: User, flags: SetFlags): User {
-  const { role = user.role, buckets: named, allBuckets } = flags;
-  checkBuckets(role, named);
-  if (user.role === "operator" && role !== "operator" && named === undefined && !allBuckets) {
-    throw new CliError(
-      EXIT.usage,
-      `'${user.name}' is an operator, so it has no list of buckets to keep as a ${role}`,
-      "Add --buckets NAME,… or --all-buckets.",
-    );
-  }
-  const kept = allBuckets === true || role === "operator" ? undefined : user.buckets;
-  return {
-    ...user,
-    role,
-    buckets: named === undefined ? kept : new Set(named),
-    ...(flags.requestsPerSecond !== undefined && { requestsPerSecond: rateOf(flags) }),
-  };
-}
-
-function checkBuckets(role: Role, named: readonly BucketName[] | undefined): void {
-  if (role !== "operator" || named === undefined) return;
-  throw new CliError(
-    EXIT.usage,
-    "operators may use every bucket: --buckets does not apply to them",
-  );
 }
 
 function addRemove(group: KvCommand, shell: Shell): void {
   const command = group
     .command("rm")
-    .argument("<NAME>", "the user")
+    .argument("<NAME>", "the user", userName)
     .summary("remove a user")
     .description(
       "Removes a user. Exit code 9: it was removed from the cluster, but the named nodes use a users file instead.",
@@ -233,11 +222,11 @@ function addRemove(group: KvCommand, shell: Shell): void {
   addFile(command).examples("kv user rm shop", "kv user rm shop --users users.json");
   command.run(async (output, name: string, _flags: FileFlags, self: Command) => {
     const store = storeOf(self, output, shell);
-    const ignoring = await store.change((users, isRetry) => {
+    const ignoring = await store.change(name, (users, isRetry) => {
       if (!users.has(name) && !isRetry) throw noSuchUser(name, store);
       return new Map([...users].filter(([other]) => other !== name));
     });
-    await output.note(`removed '${name}' from ${store.name}${store.nextStep}`);
+    await output.note(`removed '${name}' from ${store.name}${store.nextStep()}`);
     return ignoring.length === 0 ? EXIT.ok : EXIT.checkFailed;
   });
 }
@@ -259,7 +248,7 @@ function addImport(group: KvCommand, { signal }: Shell): void {
         if (users.size === 0 || differing.length === 0 || flags.replace === true) return imported;
         throw new CliError(
           EXIT.conflict,
-          `the cluster already has users, and these differ from ${file}: ${differing.join(", ")}`,
+          `the cluster already has users, and these differ from ${file}: ${namesText(differing)}`,
           "Add --replace to keep only the file's users. An old file brings back removed tokens.",
         );
       };
@@ -290,11 +279,6 @@ function noSuchUser(name: string, store: UserStore): CliError {
   return new CliError(EXIT.notFound, `there is no user '${name}' in ${store.name}`);
 }
 
-function roleOption(): Option {
-  const doc = "readers read keys, writers also write them, operators do anything";
-  return new Option("--role <ROLE>", doc).choices(ROLES);
-}
-
 function rateOption(): Option {
   return new Option(
     "--requests-per-second <N>",
@@ -306,7 +290,7 @@ function rateOption(): Option {
   });
 }
 
-function rateOf({ requestsPerSecond }: RateFlags): number | undefined {
+function rateOf({ requestsPerSecond }: UserFlags): number | undefined {
   return requestsPerSecond === "none" ? undefined : requestsPerSecond;
 }
 
@@ -320,10 +304,4 @@ function addFile(command: Command & KvCommand): KvCommand {
 function userName(text: string): string {
   if (isUserName(text)) return text;
   throw new InvalidArgumentError("It must be 1 to 64 printable ASCII characters.");
-}
-
-function buckets(text: string): readonly BucketName[] {
-  const names = listOf(text);
-  if (names.every(isBucketName)) return names;
-  throw new InvalidArgumentError("It must be a list of bucket names, separated by commas.");
 }

@@ -1,10 +1,11 @@
 // A node with an empty data directory and no peers to learn from accepts the initial users of its bundle.
 import type { KvClient } from "../../client/client.ts";
+import { hashOfToken } from "../../client/user-admin.ts";
 import { parseStoredUsers } from "../../core/access/stored-users.ts";
 import { usersText, type User, type Users } from "../../core/access/users.ts";
 import { KvError } from "../../core/errors.ts";
 import type { Terminal } from "../output/output.ts";
-import { hashOfToken, saveFallback } from "../users/tokens.ts";
+import { saveFallback } from "../users/tokens.ts";
 import { readUsers } from "../users/user-store.ts";
 import { FILES, type ClusterDirectory } from "./cluster-directory.ts";
 

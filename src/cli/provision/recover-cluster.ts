@@ -18,7 +18,7 @@ import { freshSnapshot } from "../member/ok-to-stop.ts";
 import { openClient } from "../open-client.ts";
 import { parseConfigFile, parseServeOptions } from "../serve-options.ts";
 import { examine } from "../status/examine.ts";
-import { newToken } from "../users/tokens.ts";
+import { newToken } from "../../client/user-admin.ts";
 import { readUsers } from "../users/user-store.ts";
 import { BUNDLE_FILES, bundleOptions, PROXY_FILE } from "./bundle.ts";
 import { addNextCa } from "./certificates.ts";

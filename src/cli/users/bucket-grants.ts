@@ -1,6 +1,8 @@
 import type { RequestOptions } from "../../client/calls/call-options.ts";
 import type { KvClient } from "../../client/client.ts";
+import { partsOf, type Grant } from "../../core/access/grants.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
+import { namesText } from "../../health/names.ts";
 import type { Output } from "../output/output.ts";
 
 /** Names the users who are granted this new bucket. A grant is for a name, so it can precede its bucket. */
@@ -23,11 +25,11 @@ export async function warnOfGrants(
   });
   if (list === undefined) return;
   const names = list.users
-    .filter(({ buckets }) => buckets?.includes(bucket))
+    .filter(({ grants }) => grants?.some((grant) => partsOf(grant as Grant).bucket === bucket))
     .map(({ name }) => name);
   if (names.length > 0)
     await output.warn(
-      `these users may use any bucket named '${bucket}': ${names.join(", ")}. To end that, run \`kv user rm NAME\` or \`kv user set NAME --buckets …\``,
+      `these users may use any bucket named '${bucket}': ${namesText(names)}. To end that, run \`kv user rm NAME\` or \`kv user set NAME --remove-grant GRANT\``,
     );
   if (list.nodesWithFile.length > 0)
     await output.note(

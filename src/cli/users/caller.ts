@@ -1,7 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import type { User, Users } from "../../core/access/users.ts";
 import type { FileCredentials } from "../open-client.ts";
-import { hashOfToken } from "./tokens.ts";
+import { hashOfToken } from "../../client/user-admin.ts";
 
 /** The user that a node takes these credentials for: the token's or, without a token, the one that the certificate names. */
 export function callerIn(users: Users, { cert, token }: FileCredentials): User | undefined {

@@ -2,10 +2,14 @@ import { existsSync, readFileSync } from "node:fs";
 import type { Command } from "commander";
 import type { Admin } from "../../client/admin.ts";
 import type { RequestOptions } from "../../client/calls/call-options.ts";
-import type { UserList } from "../../client/calls/user-calls.ts";
+import type { UserReplaced } from "../../client/calls/user-calls.ts";
+import { hashOfToken, overtaken, userIn } from "../../client/user-admin.ts";
+import { partsOf } from "../../core/access/grants.ts";
+import { userChanges } from "../../core/access/user-changes.ts";
 import { parseStoredUsers, type StoredUsers } from "../../core/access/stored-users.ts";
 import {
   operatorNames,
+  userJson,
   usersJson,
   type ListedUser,
   type User,
@@ -18,7 +22,7 @@ import { credentialsOf, openClient, type FileCredentials } from "../open-client.
 import type { Output } from "../output/output.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
 import { keeping, lockedOut } from "./caller.ts";
-import { fallbackOf, hashOfToken, saveFallback, saveToken } from "./tokens.ts";
+import { fallbackOf, saveFallback, saveToken } from "./tokens.ts";
 import type { UsersEdit, UserStore } from "./user-store.ts";
 import { bulkTimeout } from "../settings/apply.ts";
 
@@ -27,9 +31,14 @@ const CHANGE_MS_MAX = 40_000;
 /** An attempt is repeated only if another change has succeeded, so this many commands can run at once. */
 const ATTEMPTS_MAX = 32;
 
+/** What an edit starts from: all users, or only the one of the name `only`, if it exists. */
+interface ReadUsers extends StoredUsers {
+  readonly only?: string;
+}
+
 export class ClusterStore implements UserStore {
   readonly name = "the cluster";
-  readonly nextStep = "";
+  readonly nextStep = (): string => "";
   /** A change has been sent, and was not definitely rejected. */
   #mayHaveChanged = false;
   /** The caller's. They are read once, because a new token may be printed into its file. */
@@ -60,21 +69,45 @@ export class ClusterStore implements UserStore {
     return parseStoredUsers(await this.#call((admin, options) => admin.exportUsers(options)));
   }
 
-  async change(edit: UsersEdit, token?: string): Promise<readonly string[]> {
-    const stored = await this.read();
-    if (stored.users.size === 0) await this.#checkNoFiles();
+  async find(name: string): Promise<User | undefined> {
+    // The answer is wrong for a node with a users file, and only the list names those.
+    await this.list();
+    return (await this.#readOne(name)).users.get(name);
+  }
+
+  /** Reads all users instead if the cluster has none yet, or the node lacks the route for one. */
+  async #readOne(name: string): Promise<ReadUsers> {
+    const exported = await this.#call((admin, options) =>
+      admin.exportUser(name, options).catch(unlessRouted),
+    );
+    if (exported === undefined || exported.revision === 0) return this.read();
+    const user = userIn(name, exported);
+    return { revision: exported.revision, users: new Map(user && [[name, user]]), only: name };
+  }
+
+  async change(name: string, edit: UsersEdit, token?: string): Promise<readonly string[]> {
+    const stored = await this.#readOne(name);
+    if (stored.revision === 0 && stored.users.size === 0) await this.#checkNoFiles();
     await this.#warnOfUnknownBuckets(stored.users, edit(stored.users, false));
+    // An operator may be the caller, who could not read the other operators after its own change.
+    const mayBeCaller = stored.only === undefined || stored.users.get(name)?.role === "operator";
+    const before =
+      mayBeCaller && stored.only !== undefined ? (await this.read()).users : stored.users;
+    const after = edit(before, true);
     const ignoring = await (token === undefined
       ? this.#replace(edit, stored)
       : this.#replaceWithToken(edit, stored, token));
-    await this.#warnOfHandover(stored.users, edit(stored.users, true));
+    const own = hashOfToken(this.#token ?? "");
+    const isKept = !mayBeCaller || after.values().some((it) => it.tokenSha256 === own);
+    if (token !== undefined && !isKept) await this.#updateFallback(token);
+    await this.#warnOfHandover(before, after);
     return ignoring;
   }
 
   /** Invariant: the token is printed before the change is sent, because it may then be the only one that works. */
   async #replaceWithToken(
     edit: UsersEdit,
-    stored: StoredUsers,
+    stored: ReadUsers,
     token: string,
   ): Promise<readonly string[]> {
     await this.#updateFallback();
@@ -83,11 +116,7 @@ export class ClusterStore implements UserStore {
       throw new CliError(EXIT.internal, detail);
     });
     try {
-      const ignoring = await this.#replace(edit, stored);
-      const own = hashOfToken(this.#token ?? "");
-      const isKept = [...edit(stored.users, true).values()].some((it) => it.tokenSha256 === own);
-      if (!isKept) await this.#updateFallback(token);
-      return ignoring;
+      return await this.#replace(edit, stored);
     } catch (error) {
       if (!this.#mayHaveChanged) await this.#restoreTokenFile(token);
       await this.#output.warn(
@@ -169,9 +198,10 @@ export class ClusterStore implements UserStore {
   }
 
   async #warnOfUnknownBuckets(before: Users, after: Users): Promise<void> {
-    const granted = [...after.values()].flatMap(({ name, buckets = [] }) =>
-      [...buckets].filter((bucket) => before.get(name)?.buckets?.has(bucket) !== true),
-    );
+    const granted = [...after.values()].flatMap((user) => {
+      const old = before.get(user.name);
+      return old === user ? [] : [...grantedBuckets(user).difference(grantedBuckets(old))];
+    });
     if (granted.length === 0) return;
     const { buckets } = await this.#call((admin, options) => admin.buckets(options));
     const unknown = granted.filter((bucket) => !buckets.some(({ name }) => name === bucket));
@@ -191,28 +221,41 @@ export class ClusterStore implements UserStore {
   }
 
   /** Edits the users that were read, and starts again if they have changed since. */
-  async #replace(edit: UsersEdit, first: StoredUsers): Promise<readonly string[]> {
+  async #replace(edit: UsersEdit, first: ReadUsers): Promise<readonly string[]> {
+    let read = first;
     for (let attempt = 1; ; attempt += 1) {
-      const { revision, users } = attempt === 1 ? first : await this.read();
-      const wanted = {
-        revision,
-        users: usersJson(edit(users, attempt > 1)),
-        enable: this.#flags.enable,
-      };
+      const wanted = { ...read, users: edit(read.users, attempt > 1) };
       try {
-        const response = this.#call((admin, options) =>
-          admin.replaceUsers(wanted, { ...options, timeoutMs: this.#changeMs }),
-        );
-        const list = await sentChange(response, "kv user ls");
-        await this.#warnOfFiles(list);
-        return list.nodesWithFile;
+        const replaced = await sentChange(this.#put(wanted), "kv user ls");
+        if (replaced === undefined) {
+          read = await this.read();
+          continue;
+        }
+        await this.#warnOfFiles(replaced);
+        return replaced.nodesWithFile;
       } catch (error) {
         // The change itself may have revoked the credentials with which the client then retried it.
         const isRejected = error instanceof KvError && error.outcome === "not-applied";
         this.#mayHaveChanged ||= !isRejected || hasCode(error, "unauthenticated", "forbidden");
-        if (!hasCode(error, "users-changed") || attempt === ATTEMPTS_MAX) throw error;
+        if (!hasCode(error, "users-changed") || attempt >= ATTEMPTS_MAX) throw error;
+        read = await (read.only === undefined ? this.read() : this.#readOne(read.only));
+        if (!isRejected && userChanges(read.users, edit(read.users, true)).length > 0)
+          throw overtaken(error);
       }
     }
+  }
+
+  /** @returns undefined if the node lacks the route for one user */
+  #put({ revision, users, only }: ReadUsers): Promise<UserReplaced | undefined> {
+    return this.#call((admin, given) => {
+      const options = { ...given, timeoutMs: this.#changeMs };
+      const { enable } = this.#flags;
+      if (only === undefined)
+        return admin.replaceUsers({ revision, users: usersJson(users), enable }, options);
+      const user = users.get(only);
+      const replacement = { revision, user: user === undefined ? null : userJson(user) };
+      return admin.replaceUser(only, replacement, options).catch(unlessRouted);
+    });
   }
 
   async #call<T>(send: (admin: Admin, options: RequestOptions) => Promise<T>): Promise<T> {
@@ -230,7 +273,7 @@ export class ClusterStore implements UserStore {
     }
   }
 
-  async #warnOfFiles({ nodesWithFile, revision }: UserList): Promise<void> {
+  async #warnOfFiles({ nodesWithFile, revision }: UserReplaced): Promise<void> {
     if (nodesWithFile.length === 0) return;
     const advice =
       revision === 0
@@ -240,4 +283,14 @@ export class ClusterStore implements UserStore {
       `a users file and its tokens apply on ${nodesWithFile.join(", ")}, instead of the cluster's users: ${advice}`,
     );
   }
+}
+
+/** A node of 0.12.0 has no route for one user. */
+function unlessRouted(error: unknown): undefined {
+  if (!hasCode(error, "route-not-found")) throw error;
+  return undefined;
+}
+
+function grantedBuckets(user: User | undefined): ReadonlySet<string> {
+  return new Set(user?.grants?.map((grant) => partsOf(grant).bucket));
 }

@@ -1,16 +1,4 @@
-import { createHash, randomBytes } from "node:crypto";
 import { changeFile } from "../files/change-file.ts";
-
-const TOKEN_BYTES = 32;
-
-export function hashOfToken(token: string): string {
-  return createHash("sha256").update(token).digest("hex");
-}
-
-export function newToken(): { readonly token: string; readonly tokenSha256: string } {
-  const token = randomBytes(TOKEN_BYTES).toString("base64url");
-  return { token, tokenSha256: hashOfToken(token) };
-}
 
 /**
  * A second copy of a token, which `kv` reads if the token's file is empty. In `kv user set … --new-token > FILE`, the

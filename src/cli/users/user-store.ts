@@ -1,10 +1,12 @@
 import { readFile } from "node:fs/promises";
 import {
+  hasShortForm,
   listedUsers,
   parseUsers,
   repeatWarnings,
   usersText,
   type ListedUser,
+  type User,
   type Users,
 } from "../../core/access/users.ts";
 import { fileText } from "../../node/io/files/file-text.ts";
@@ -25,22 +27,27 @@ export type UsersEdit = (users: Users, isRetry: boolean) => Users;
 export interface UserStore {
   /** For messages. */
   readonly name: string;
-  /** Ends the message about a change. */
-  readonly nextStep: string;
+  /** Ends the message about the change that has led to this user. */
+  nextStep(user?: User): string;
   list(): Promise<readonly ListedUser[]>;
+  find(name: string): Promise<User | undefined>;
   /**
+   * @param edit changes only the user `name`, and may be given no other
    * @param token is created by the change, and gets printed
    * @returns the nodes that are known to ignore the change
    */
-  change(edit: UsersEdit, token?: string): Promise<readonly string[]>;
+  change(name: string, edit: UsersEdit, token?: string): Promise<readonly string[]>;
 }
 
 export function fileStore(file: string, output: Output): UserStore {
   return {
     name: file,
-    nextStep: "; copy the file to every node",
+    // Such a node keeps its previous users, which may allow more.
+    nextStep: (user) =>
+      `; copy the file to every node${user && !hasShortForm(user) ? " (those of 0.12.0 reject it, so upgrade them first)" : ""}`,
     list: async () => listedUsers(await readUsers(file, { output })),
-    async change(edit, token) {
+    find: async (name) => (await readUsers(file, { output })).get(name),
+    async change(_name, edit, token) {
       await changeFile(
         file,
         async () => usersText(edit(await readUsers(file, { output, mayBeMissing: true }), false)),

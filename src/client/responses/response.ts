@@ -139,6 +139,7 @@ function dataOf(problem: ReadonlyMap<string, unknown>): ErrorData {
   const acked = numberOf(problem.get("acked"));
   const retryAfterMs = numberOf(problem.get("retryAfterMs"));
   const siblings = textsOf(problem.get("siblings"));
+  const prefixes = textsOf(problem.get("prefixes"));
   const etag = textOf(problem.get("etag"));
   const index = numberOf(problem.get("index"));
   const value = problem.get("value");
@@ -152,6 +153,7 @@ function dataOf(problem: ReadonlyMap<string, unknown>): ErrorData {
     ...(retryAfterMs !== undefined && { retryAfterMs }),
     ...(problem.get("deleted") === true && { deleted: true }),
     ...(siblings !== undefined && { siblings }),
+    ...(prefixes !== undefined && { prefixes }),
     ...(etag !== undefined && { etag }),
     ...(index !== undefined && { index }),
     ...(typeof value === "number" && { value }),

@@ -1,11 +1,12 @@
 import { hex, utf8 } from "../encoding/bytes.ts";
-import { KvError, excerpt } from "../errors.ts";
+import { KvError, excerpt, messageOf } from "../errors.ts";
 import { parseFileJson, repeatedNames, withoutExcerpt } from "../encoding/file-json.ts";
 import { Mac } from "../encoding/hash.ts";
-import { isBucketName, type BucketName, type Key } from "../ids.ts";
+import { isBucketName, type BucketName } from "../ids.ts";
+import { accessOf, bucketGrant, parseGrant, partsOf, type Access, type Grant } from "./grants.ts";
 
-// Users, from the cluster configuration or a file: their format, and the rules for what each role may do. Authentication is in
-// `node/http/access`.
+// Users, from the cluster configuration or a file, and their format. `permissions.ts` decides what they may do, and
+// authentication is in `node/http/access`.
 
 /** What a user may do. Each role includes those before it. */
 export const ROLES = ["reader", "writer", "operator"] as const;
@@ -14,9 +15,10 @@ export type Role = (typeof ROLES)[number];
 /** A user whose requests a node accepts. */
 export interface User {
   readonly name: string;
+  /** The most that the user may do anywhere. */
   readonly role: Role;
-  /** The buckets to which the user's role applies; undefined: all. Operators are not bound to buckets. */
-  readonly buckets: ReadonlySet<BucketName> | undefined;
+  /** Without repeats. undefined: the role applies to all buckets, as an operator's always does. */
+  readonly grants: readonly Grant[] | undefined;
   /**
    * SHA-256 of the user's token, 64 hexadecimal digits; undefined: the user can only be identified by a
    * certificate.
@@ -28,18 +30,14 @@ export interface User {
 
 export type Users = ReadonlyMap<User["name"], User>;
 
-export interface Permission {
-  readonly role: Role;
-  readonly bucket?: BucketName;
-  /** Only for the audit log: access is granted by bucket. */
-  readonly key?: Key;
-}
+/** What a user may do, apart from its rate limit. */
+export type Rights = Pick<User, "role" | "grants">;
 
 /** Stands for every client of a node that has no list of users. */
 export const ANYBODY: User = {
   name: "anybody",
   role: "operator",
-  buckets: undefined,
+  grants: undefined,
   tokenSha256: undefined,
 };
 
@@ -47,10 +45,12 @@ export const ANYBODY: User = {
 const NAME_LENGTH_MAX = 64;
 /** The length of the fingerprint that `usersFingerprint` returns, short enough to compare by eye. */
 const FINGERPRINT_DIGITS = 12;
-const NAMED_USERS_MAX = 10;
+/** A request compares its key with each grant of its bucket. */
+const GRANTS_MAX = 256;
 const FIELDS: ReadonlySet<string> = new Set([
   "role",
   "buckets",
+  "grants",
   "tokenSha256",
   "requestsPerSecond",
 ]);
@@ -60,56 +60,50 @@ export function isUserName(name: string): boolean {
   return /^[\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?$/.test(name) && name.length <= NAME_LENGTH_MAX;
 }
 
-/**
- * Rejects a request that the user may not make. Called before any lookup, so that it does not reveal what exists.
- *
- * @param bucket of the requested keys; undefined: the request is not about keys
- * @throws KvError `forbidden`
- */
-export function checkAllowed(user: User, role: Role, bucket?: BucketName): void {
-  if (user.role === "operator") return;
-  const { name } = user;
-  if (ROLES.indexOf(user.role) < ROLES.indexOf(role)) {
-    throw new KvError(
-      "forbidden",
-      `user '${name}' has the role ${user.role}, but this request needs ${role}`,
-    );
-  }
-  if (bucket === undefined || mayUse(user, bucket)) return;
-  throw new KvError("forbidden", `user '${name}' has no access to bucket '${bucket}'`);
-}
-
-/** Whether the user has access to the bucket. Users do not even see the names of other buckets. */
-export function mayUse({ buckets }: User, bucket: BucketName): boolean {
-  return buckets === undefined || buckets.has(bucket);
-}
-
-/**
- * A reader with `"buckets": []` exists only to monitor the cluster, and gets all metrics.
- */
-export function isMonitoringUser({ role, buckets }: User): boolean {
-  return role === "reader" && buckets?.size === 0;
-}
-
-/**
- * Invariant: a grant does not outlive its bucket. It is for a name, so it would open a later bucket of that name to the
- * former tenant. The removal cannot drop it: a users file is not the cluster's to change, and a reader without buckets
- * is a monitoring user.
- *
- * @param source where the users are, for the message
- * @throws KvError `users-refused`
- */
-export function checkNoGrants(bucket: BucketName, users: Users, source: string): void {
-  const names = [...users.values()].flatMap(({ name, buckets }) =>
-    buckets?.has(bucket) === true ? `'${name}'` : [],
+/** @throws KvError `option-invalid` */
+export function checkUserName(name: string): void {
+  if (isUserName(name)) return;
+  throw invalid(
+    `${excerpt(name)} is not a user name: use 1 to ${NAME_LENGTH_MAX} printable ASCII characters`,
   );
-  if (names.length === 0) return;
-  const others =
-    names.length > NAMED_USERS_MAX ? ` and ${names.length - NAMED_USERS_MAX} more` : "";
-  throw new KvError(
-    "users-refused",
-    `bucket '${bucket}' is granted to ${names.slice(0, NAMED_USERS_MAX).join(", ")}${others} in ${source}, who could use a later bucket of that name: first run \`kv user rm NAME\` or \`kv user set NAME --buckets OTHERS\`, or empty the bucket with \`kv del --all\` instead`,
-  );
+}
+
+/** The short form: one role for these whole buckets. */
+export function rightsOfRole(role: Role, buckets: Iterable<BucketName> | undefined): Rights {
+  const access = accessOfRole(role);
+  return { role, grants: buckets && [...new Set(buckets)].map((it) => bucketGrant(access, it)) };
+}
+
+/**
+ * Without any grant the role is writer, because a reader of no buckets is a monitoring user. Losing its last grant must
+ * not show a tenant the names and sizes of all buckets.
+ *
+ * @throws KvError `option-invalid`
+ */
+export function rightsOfGrants(name: string, listed: readonly Grant[]): Rights {
+  const grants = [...new Set(listed)];
+  const isReader = grants.length > 0 && grants.every((grant) => accessOf(grant) === "read");
+  const rights: Rights = { role: isReader ? "reader" : "writer", grants };
+  if (grants.length <= GRANTS_MAX || hasShortForm(rights)) return rights;
+  throw invalid(`a user has at most ${GRANTS_MAX} grants, but '${name}' has ${grants.length}`);
+}
+
+/** Whether a role and a list of buckets say the same. Releases up to 0.12.0 know no other form. */
+export function hasShortForm({ role, grants = [] }: Rights): boolean {
+  return grants.every((grant) => isBucketOfRole(grant, role));
+}
+
+/** The buckets in which the user has its role for every key; undefined: all. */
+export function bucketsOfRole({ role, grants }: Rights): readonly BucketName[] | undefined {
+  return grants?.filter((grant) => isBucketOfRole(grant, role)).map((it) => partsOf(it).bucket);
+}
+
+function isBucketOfRole(grant: Grant, role: Role): boolean {
+  return !grant.includes("/") && accessOf(grant) === accessOfRole(role);
+}
+
+function accessOfRole(role: Role): Access {
+  return role === "reader" ? "read" : "write";
 }
 
 /** For messages. */
@@ -145,18 +139,23 @@ export function repeatWarnings(text: string): readonly string[] {
 
 /** The inverse of {@link usersJson}. @throws KvError `option-invalid` */
 export function parseUsersJson(users: unknown): Users {
-  const parsed = new Map(
-    Object.entries(fieldsOf(users, "users")).map(([name, about]) => [name, userOf(name, about)]),
-  );
+  const parsed = new Map<string, User>();
+  const entries = fieldsOf(users, "users");
+  for (const name of Object.keys(entries)) parsed.set(name, parseUser(name, entries[name]));
+  checkTokensDiffer(parsed);
+  return parsed;
+}
+
+/** @throws KvError `option-invalid` */
+export function checkTokensDiffer(users: Users): void {
   const owners = new Map<string, string>();
-  for (const { name, tokenSha256 } of parsed.values()) {
+  for (const { name, tokenSha256 } of users.values()) {
     if (tokenSha256 === undefined) continue;
     const other = owners.get(tokenSha256);
     if (other !== undefined)
       throw invalid(`the users '${other}' and '${name}' have the same token; each needs its own`);
     owners.set(tokenSha256, name);
   }
-  return parsed;
 }
 
 /** The content of a users file: the inverse of {@link parseUsers}. */
@@ -166,35 +165,48 @@ export function usersText(users: Users): string {
 
 /** The users by name, with the hashes of their tokens. */
 export function usersJson(users: Users): object {
-  const written = [...users.values()].map(
-    ({ name, role, buckets, tokenSha256, requestsPerSecond }) => [
-      name,
-      {
-        role,
-        buckets: buckets === undefined ? undefined : [...buckets],
-        tokenSha256,
-        requestsPerSecond,
-      },
-    ],
-  );
-  return Object.fromEntries(written);
+  return Object.fromEntries([...users.values()].map((user) => [user.name, userJson(user)]));
+}
+
+/**
+ * Invariant: no earlier release reads more into an entry than it grants. An entry with `grants` has no `role` and no
+ * `buckets`, so those releases reject it twice: for the unknown field, and for the missing role. With a role beside it,
+ * one that ignored the field would grant all buckets. The short form is used wherever it fits, so that they still
+ * read every other user, and compute the same fingerprint.
+ */
+export function userJson(user: User): object {
+  const { role, grants, tokenSha256, requestsPerSecond } = user;
+  return hasShortForm(user)
+    ? { role, buckets: bucketsOfRole(user), tokenSha256, requestsPerSecond }
+    : { grants, tokenSha256, requestsPerSecond };
 }
 
 /** A user as listings show it: without the hash of its token. */
 export interface ListedUser extends Pick<User, "name" | "role" | "requestsPerSecond"> {
-  /** null: all. */
+  /** null: the role applies to all buckets. */
+  readonly grants: readonly string[] | null;
+  /**
+   * The buckets to which the role applies; null: all. Where that cannot be said, it repeats `grants`: programs that know
+   * only this field would take an empty list for a monitoring user, and reject a grant as a bucket's name.
+   */
   readonly buckets: readonly string[] | null;
   readonly proof: "certificate" | "token";
 }
 
-export function listedUsers(users: Users): ListedUser[] {
-  return [...users.values()].map(({ name, role, buckets, tokenSha256, requestsPerSecond }) => ({
+export function listedUser(user: User): ListedUser {
+  const { name, role, grants, tokenSha256, requestsPerSecond } = user;
+  return {
     name,
     role,
-    buckets: buckets === undefined ? null : [...buckets],
+    grants: grants ?? null,
+    buckets: (hasShortForm(user) ? bucketsOfRole(user) : grants) ?? null,
     proof: tokenSha256 === undefined ? "certificate" : "token",
     ...(requestsPerSecond !== undefined && { requestsPerSecond }),
-  }));
+  };
+}
+
+export function listedUsers(users: Users): ListedUser[] {
+  return [...users.values()].map(listedUser);
 }
 
 /**
@@ -204,20 +216,16 @@ export function listedUsers(users: Users): ListedUser[] {
 export function usersFingerprint(users: Users, secret: string): string {
   const sorted = new Map<string, User>();
   for (const user of [...users.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
-    const buckets = user.buckets && new Set([...user.buckets].toSorted());
-    sorted.set(user.name, { ...user, buckets });
+    sorted.set(user.name, { ...user, grants: user.grants?.toSorted() });
   }
   // The prefix separates this MAC from others that are made with the cluster secret.
   const text = `users\n${usersText(sorted)}`;
   return hex(new Mac(secret).of([utf8(text)])).slice(0, FINGERPRINT_DIGITS);
 }
 
-function userOf(name: string, about: unknown): User {
-  if (!isUserName(name)) {
-    throw invalid(
-      `${excerpt(name)} is not a user name: use 1 to ${NAME_LENGTH_MAX} printable ASCII characters`,
-    );
-  }
+/** The inverse of {@link userJson}. @throws KvError `option-invalid` */
+export function parseUser(name: string, about: unknown): User {
+  checkUserName(name);
   const fields = fieldsOf(about, `'${name}'`);
   const unknownField = Object.keys(fields).find((field) => !FIELDS.has(field));
   if (unknownField !== undefined) {
@@ -225,24 +233,48 @@ function userOf(name: string, about: unknown): User {
       `'${name}' has the unknown field '${unknownField}'; valid fields are ${[...FIELDS].join(", ")}`,
     );
   }
-  const role = ROLES.find((known) => known === fields["role"]);
-  if (role === undefined) throw invalid(`the role of '${name}' must be one of ${ROLES.join(", ")}`);
-  const { buckets, tokenSha256, requestsPerSecond } = fields;
-  if (role === "operator" && buckets !== undefined) {
-    throw invalid(`'${name}' is an operator, and operators cannot be limited to buckets`);
-  }
+  const { tokenSha256, requestsPerSecond } = fields;
+  const { role, grants } = rightsOf(name, fields);
   return {
     name,
     role,
-    buckets: buckets === undefined ? undefined : bucketsOf(name, buckets),
+    grants,
     tokenSha256: tokenSha256 === undefined ? undefined : tokenSha256Of(name, tokenSha256),
     ...(requestsPerSecond !== undefined && { requestsPerSecond: rateOf(name, requestsPerSecond) }),
   };
 }
 
-function bucketsOf(name: string, buckets: unknown): ReadonlySet<BucketName> {
+function rightsOf(name: string, fields: Readonly<Record<string, unknown>>): Rights {
+  const { buckets, grants } = fields;
+  if (grants !== undefined) {
+    if (fields["role"] !== undefined || buckets !== undefined)
+      throw invalid(`'${name}' has grants, which replace role and buckets: remove those`);
+    return rightsOfGrants(name, grantsOf(name, grants));
+  }
+  const role = ROLES.find((known) => known === fields["role"]);
+  if (role === undefined)
+    throw invalid(`the role of '${name}' must be one of ${ROLES.join(", ")}, unless it has grants`);
+  if (role === "operator" && buckets !== undefined) {
+    throw invalid(`'${name}' is an operator, and operators cannot be limited to buckets`);
+  }
+  return rightsOfRole(role, buckets === undefined ? undefined : bucketsOf(name, buckets));
+}
+
+/** @throws KvError `option-invalid` */
+export function grantsOf(name: string, grants: unknown): readonly Grant[] {
+  if (!Array.isArray(grants))
+    throw invalid(`the grants of '${name}' must be a list, such as ["write:carts/acme/"]`);
+  try {
+    return Array.from(grants, parseGrant);
+  } catch (error) {
+    throw invalid(`in the grants of '${name}', ${messageOf(error)}`);
+  }
+}
+
+/** @throws KvError `option-invalid` */
+export function bucketsOf(name: string, buckets: unknown): readonly BucketName[] {
   const names = Array.isArray(buckets) ? buckets.map(String) : undefined;
-  if (names !== undefined && names.every(isBucketName)) return new Set(names);
+  if (names !== undefined && names.every(isBucketName)) return names;
   throw invalid(`the buckets of '${name}' must be a list of bucket names`);
 }
 
@@ -265,7 +297,8 @@ function jsonOf(text: string): unknown {
 }
 
 function fieldsOf(value: unknown, what: string): Readonly<Record<string, unknown>> {
-  if (typeof value === "object" && value !== null && !Array.isArray(value)) return { ...value };
+  if (typeof value === "object" && value !== null && !Array.isArray(value))
+    return value as Readonly<Record<string, unknown>>;
   throw invalid(`${what} is not a JSON object`);
 }
 

@@ -17,7 +17,7 @@ import {
 } from "./bucket-change.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { propertiesJson } from "./config-json.ts";
-import { finalised, parseFinalisation, type FinaliseChange } from "./finalisation.ts";
+import { finalised, isFinal, parseFinalisation, type FinaliseChange } from "./finalisation.ts";
 import type { AdvanceChange, MemberChange } from "./member-change.ts";
 import { memberJson, parseMember } from "./member.ts";
 import {
@@ -37,9 +37,15 @@ import {
   voterChangeJson,
   type VoterChange,
 } from "./voters.ts";
-import { parseStoredUsers, storedUsersJson, type UsersChange } from "../access/stored-users.ts";
+import {
+  checkFitsEarlierRelease,
+  GRANTS_RELEASE,
+  parseStoredUsers,
+  storedUsersJson,
+  type UsersChange,
+} from "../access/stored-users.ts";
 import { userChanges } from "../access/user-changes.ts";
-import { checkNoGrants } from "../access/users.ts";
+import { checkNoGrants } from "../access/permissions.ts";
 import { KvError } from "../errors.ts";
 
 // Every kind of change to the cluster configuration: `changedConfig` applies one, and `changeJson` and `parseChange`
@@ -168,6 +174,7 @@ function withUsers(config: ClusterConfig, { revision, users }: UsersChange): Clu
   const current = access?.revision ?? 0;
   if (revision !== current)
     throw new KvError("users-changed", `the users are at revision ${current}, not ${revision}`);
+  if (!isFinal(config, GRANTS_RELEASE)) checkFitsEarlierRelease(users);
   return { ...config, version: config.version + 1, access: { revision: revision + 1, users } };
 }
 

@@ -89,9 +89,11 @@ export function quotaNotes(
   { buckets }: ClusterStatus,
   usage: ClusterUsage | undefined,
 ): readonly string[] {
-  const measured = new Set(usage?.buckets.flatMap(({ name, quota }) => (quota ? [name] : [])));
+  // A bucket is missing from the usage if the user may read only a part of it.
+  const unmeasured =
+    usage && new Set(usage.buckets.flatMap(({ name, quota }) => (quota ? [] : [name])));
   const unknown = buckets
-    .filter(({ name, quotaBytes }) => quotaBytes !== undefined && !measured.has(name))
+    .filter(({ name, quotaBytes }) => quotaBytes !== undefined && unmeasured?.has(name) !== false)
     .map(({ name }) => `'${name}'`);
   const unchecked = `the quota of ${namesText(unknown)} was not checked, because no member has reported a size yet`;
   const nearlyFull = (usage?.buckets ?? []).flatMap(({ name, quota }) => {

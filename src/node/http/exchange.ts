@@ -166,7 +166,7 @@ export class Exchange implements RespondedRequest {
 
   denial(): KvError | undefined {
     try {
-      this.access.recheckAll();
+      this.access.recheck();
       return undefined;
     } catch (error) {
       if (error instanceof KvError) return error;

@@ -1,4 +1,5 @@
-import { isMonitoringUser, type User } from "../../core/access/users.ts";
+import { isMonitoringUser, mayReadAll } from "../../core/access/permissions.ts";
+import type { User } from "../../core/access/users.ts";
 import type { BucketName } from "../../core/ids.ts";
 import {
   logicalUsage,
@@ -11,7 +12,7 @@ import { METRICS } from "../../ports/metrics.ts";
 import { MIRROR_METRIC_NAMES } from "./mirror-metrics.ts";
 import type { SystemTelemetry } from "./telemetry.ts";
 
-// Publishes the sizes of buckets as gauges, and hides them from the users that have no access to the bucket.
+// Publishes the sizes of buckets as gauges, and hides them from the users that may not read the whole bucket.
 
 /** Limits the cardinality of the label `bucket`. The buckets with the least data share one series. */
 const BUCKETS_MAX = 100;
@@ -66,11 +67,10 @@ const BUCKET_SERIES = new RegExp(
   "gm",
 );
 
-/** Removes the usage and mirror series of buckets to which the user has no access, except for a monitoring user. */
+/** Removes the usage and mirror series of buckets that the user may not read in full, except for a monitoring user. */
 export function metricsVisibleTo(user: User, exposition: string): string {
-  const { buckets } = user;
-  if (buckets === undefined || isMonitoringUser(user)) return exposition;
+  if (user.grants === undefined || isMonitoringUser(user)) return exposition;
   return exposition.replaceAll(BUCKET_SERIES, (line, bucket: string | undefined) =>
-    buckets.has(bucket as BucketName) ? line : "",
+    bucket !== undefined && mayReadAll(user, bucket as BucketName) ? line : "",
   );
 }

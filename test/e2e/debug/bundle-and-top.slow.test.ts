@@ -32,7 +32,16 @@ describe("debug tools on a cluster with authentication, a coordinator-only node 
     folder = mkdtempSync(folderPrefix("test"));
     const users = join(folder, "users.json");
     for (const role of ["operator", "writer"] as const) {
-      const { stdout } = await kv(["user", "add", role, "--role", role, "--users", users]);
+      const { stdout } = await kv([
+        "user",
+        "add",
+        role,
+        "--role",
+        role,
+        "--all-buckets",
+        "--users",
+        users,
+      ]);
       tokens[role] = String(stdout).trim();
       writeFileSync(join(folder, role), stdout);
     }

@@ -79,7 +79,7 @@ test("kv get fails if only part of the value can be written to stdout", async ()
 });
 
 test("kv user add makes the users file world-readable, even under umask 077", async () => {
-  const add = "kv user add shop --role reader --users users.json > token";
+  const add = "kv user add shop --role reader --all-buckets --users users.json > token";
   const result = await pipeline(`umask 077; ${add}; stat -c %a token users.json`, "");
   // The token file shows that the umask was in effect.
   expect(result.stdout).toBe("600\n644\n");

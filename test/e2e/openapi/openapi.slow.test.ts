@@ -6,7 +6,7 @@ import process from "node:process";
 import { build } from "esbuild";
 import { Agent, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { hashOfToken } from "../../../src/cli/users/tokens.ts";
+import { hashOfToken } from "../../../src/client/user-admin.ts";
 import { needs } from "../../support/needs.ts";
 import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
 import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
@@ -73,7 +73,7 @@ async function readEverything(client: GeneratedClient, buckets: readonly string[
       ...(names.includes("timeout") && { timeout: 500 }),
     };
     for (const bucket of names.includes("bucket") ? buckets : [undefined])
-      await client.call(id, { path: { bucket, key: "k" }, query });
+      await client.call(id, { path: { bucket, key: "k", name: "shop" }, query });
   }
   for (const bucket of buckets) {
     const path = { bucket, key: "k" };
@@ -214,6 +214,11 @@ describe.skipIf(!needs("openssl"))("with TLS, users, workers and a coordinator-o
     const shop = { ...data.users.shop, buckets: ["carts"], requestsPerSecond: 1_000 };
     const users = { ...data.users, shop, byCertificate: { role: "reader" } };
     await n1.ok("replaceUsers", { body: { revision: data.revision, users } });
+    const user = { grants: ["write:carts/acme/"] };
+    await n1.ok("replaceUser", {
+      path: { name: "acme" },
+      body: { revision: data.revision + 1, user },
+    });
     for (const id of ["startRepair", "startCompaction", "pauseWrites", "resumeWrites"])
       await n1.ok(id);
     await n1.ok("readInPause", { body: { since: { locks: "now" } } });

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { Browser, BrowserContext, Locator, Page, Route } from "playwright-core";
 import { Agent, getGlobalDispatcher, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
-import { hashOfToken } from "../../../src/cli/users/tokens.ts";
+import { hashOfToken } from "../../../src/client/user-admin.ts";
 import { KvClient } from "../../../src/client/client.ts";
 import { contentsOf } from "../../../src/client/responses/reading.ts";
 import { accessibilityViolations, openBrowser } from "../../support/browser.ts";

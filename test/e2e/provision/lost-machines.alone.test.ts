@@ -69,7 +69,7 @@ describe.skipIf(!needsNetwork())("by the manual", { timeout: 900_000 }, () => {
     await install(machines);
     await machines.run(`for mode in ${MODES}; do kv bucket create $mode --mode $mode; kv put k $mode -b $mode; done
       kv user add shop --role writer --buckets strong > replaced.token; kv user set shop --new-token > shop.token
-      kv user add gone --role writer > removed.token; kv user rm gone
+      kv user add gone --role writer --all-buckets > removed.token; kv user rm gone
       cp prod/operator.token first.token; kv user set operator --new-token > new.token && mv -f new.token prod/operator.token`);
     const state = `kv bucket ls -o json | grep -v ersion; kv user ls; for mode in ${MODES}; do kv get k -b $mode; done`;
     const before = await machines.run(state);

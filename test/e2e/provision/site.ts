@@ -50,7 +50,7 @@ export class Site {
     await this.follow(`${init.trim()} ${initFlags}\n${others.join("")}`);
     await this.#machines
       .run(`for mode in lww siblings strong; do kv bucket create $mode --mode $mode --blind-writes overwrite; done
-      kv user add shop --role writer > shop.token; cp prod/ca.pem app-ca.pem`);
+      kv user add shop --role writer --all-buckets > shop.token; cp prod/ca.pem app-ca.pem`);
   }
 
   /** Calls the machines with these numbers until the file `stop` appears. @returns the calls and failures, as JSON */

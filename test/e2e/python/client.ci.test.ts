@@ -83,7 +83,16 @@ async function startSecured(folder: string, script: string): Promise<Cluster> {
   run("sh", "-ec", `cd "$0"; ${script} issue node IP:127.0.0.1`, folder);
   const file = (name: string): string => join(folder, name);
   const users = file("users.json");
-  const { stdout } = await kv(["user", "add", "app", "--role", "writer", "--users", users]);
+  const { stdout } = await kv([
+    "user",
+    "add",
+    "app",
+    "--role",
+    "writer",
+    "--all-buckets",
+    "--users",
+    users,
+  ]);
   writeFileSync(file("token"), stdout);
   setGlobalDispatcher(new Agent({ connect: { ca: readFileSync(file("ca.pem")) } }));
   return startCluster({

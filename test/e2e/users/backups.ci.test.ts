@@ -51,7 +51,7 @@ test("backups and buckets change no access silently", async () => {
   expect(await run("bucket create reports")).toMatchObject(granted);
 
   const omitted = "it lacks the users";
-  const reader = kvAt(n1, await printed(run("user add archive --role reader")));
+  const reader = kvAt(n1, await printed(run("user add archive --role reader --all-buckets")));
   expect(await run(`backup create ${folder}/all`)).toMatchObject(exitWith(0, "users 4,"));
   await printed(reader(`backup create ${folder}/none --no-users`));
   expect(await reader(`backup create ${folder}/own`)).toMatchObject(exitWith(9, omitted));
@@ -73,7 +73,7 @@ test("backups and buckets change no access silently", async () => {
       exitWith(4, "reverts the token of the user 'shop', adds the user 'team'"),
     );
   }
-  await printed(run("user add newer --role reader"));
+  await printed(run("user add newer --role reader --all-buckets"));
   expect(await run(`${restore} --include-users --existing-users replace --dry-run`)).toMatchObject({
     exitCode: 0,
     stderr: expect.stringMatching(

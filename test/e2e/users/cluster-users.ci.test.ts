@@ -28,7 +28,7 @@ test("a removed user is refused by members, workers, coordinator-only nodes, and
   await printed(run("put k v -w 3"));
   await eventually(async () => expect(await text("/v1/nodes")).toMatch(/"workers":\[\d/));
 
-  const token = await printed(kvAt(c1, ada)("user add new --role reader"));
+  const token = await printed(kvAt(c1, ada)("user add new --role reader --all-buckets"));
   for (const node of [n1, n2, n3, c1])
     expect([await statusOf(node, token), await statusOf(node, shop), await statusOf(node)]).toEqual(
       [200, 200, 401],
@@ -91,7 +91,9 @@ test("an open cluster gets its first users, keeps an operator, and has a way bac
   await printed(run("bucket set default --changes on"));
   const [anonymous, withToken] = [await openStream(n1), await openStream(n1, shop)];
   expect(await run("user add a --role operator")).toMatchObject(exitWith(4, "--enable"));
-  expect(await run("user add a --role writer --enable")).toMatchObject(exitWith(4, "no operator"));
+  expect(await run("user add a --role writer --all-buckets --enable")).toMatchObject(
+    exitWith(4, "no operator"),
+  );
   await printed(run(`user import ${file} --enable`));
   await printed(run("put k v"));
   expect(await anonymous.text()).toContain("unauthenticated");
@@ -110,7 +112,9 @@ test("an open cluster gets its first users, keeps an operator, and has a way bac
   await printed(run("user add certified --role operator --no-token"));
   expect(await run("user rm ada")).toMatchObject(exitWith(4, "could log in"));
   expect(await run(`user import ${file}`)).toMatchObject(exitWith(4, "--replace"));
-  const concurrent = ["a", "b", "c"].map((name) => printed(run(`user add ${name} --role reader`)));
+  const concurrent = ["a", "b", "c"].map((name) =>
+    printed(run(`user add ${name} --role reader --all-buckets`)),
+  );
   for (const token of await Promise.all(concurrent)) expect(await statusOf(n1, token)).toBe(200);
 
   const rescue = await usersFile();
@@ -163,12 +167,14 @@ test("one node cannot give users to members that are open or accept peers withou
   const run = kvAt(c1, ada);
   c1.start({ flags: ["--initial-users", file] });
   await eventually(async () => expect(c1.log()).toContain("the initial users"));
-  expect(await run("user add a --role reader")).toMatchObject(exitWith(4, "--enable"));
+  expect(await run("user add a --role reader --all-buckets")).toMatchObject(
+    exitWith(4, "--enable"),
+  );
   expect(await statusOf(n1)).toBe(404);
   await n1.stop();
   n1.start({ flags: ["--secret-former", "none"] });
   await eventually(async () =>
-    expect(await run("user add a --role reader --enable")).toMatchObject(
+    expect(await run("user add a --role reader --all-buckets --enable")).toMatchObject(
       exitWith(4, "peer port of n1"),
     ),
   );

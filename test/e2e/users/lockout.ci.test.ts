@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { run } from "../../../src/cli/program.ts";
-import { hashOfToken } from "../../../src/cli/users/tokens.ts";
+import { hashOfToken } from "../../../src/client/user-admin.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { idleShell, kv } from "../../support/processes/shell.ts";
@@ -28,7 +28,7 @@ test("a grant on an unknown bucket gets a warning", async () => {
 });
 
 test("an import keeps its caller, and names the tokens that it revokes", async () => {
-  await printed(kvAt(n1, ada)("user add shop --role writer"));
+  await printed(kvAt(n1, ada)("user add shop --role writer --all-buckets"));
   const other = await usersFile();
   const { stderr } = await kvAt(n1, ada)(`user import ${other.file} --replace`);
   expect(await statusOf(n1, ada, "/v1/users")).toBe(200);

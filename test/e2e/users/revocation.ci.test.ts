@@ -38,7 +38,8 @@ test("a grant in a users file keeps its bucket too", async () => {
 
 test("a token makes the file that the shell has created for it private, but not a log", () => {
   const folder = temporaryFolder();
-  const add = (name: string): string => `"$1" user add ${name} --role reader -q --users users.json`;
+  const add = (name: string): string =>
+    `"$1" user add ${name} --role reader --all-buckets -q --users users.json`;
   const script = `cd "$0" && umask 022 && ${add("a")} > token && date > log && ${add("b")} >> log`;
   runProgram("sh", "-c", script, folder, join(PROJECT, "kv"));
   const modes = ["token", "log"].map((name) => statSync(join(folder, name)).mode & 0o777);

@@ -11,7 +11,7 @@ type Endpoint = Pick<ClusterNode, "url">;
 export async function usersFile(): Promise<Record<"ada" | "file" | "shop", string>> {
   const file = join(temporaryFolder(), "users.json");
   const add = (name: string, role: string) =>
-    printed(kv(["user", "add", name, "--role", role, "--users", file]));
+    printed(kv(["user", "add", name, "--role", role, "--all-buckets", "--users", file]));
   return { file, ada: await add("ada", "operator"), shop: await add("shop", "writer") };
 }
 

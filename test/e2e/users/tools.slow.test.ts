@@ -63,7 +63,10 @@ test("a restore and a mirror stop if they would copy protected keys into an open
 test("a reader's backup of a strong bucket is partial, unless split transactions are accepted", async () => {
   const backup = join(temporaryFolder(), "backup");
   await printed(kvAt(n1, ada)("bucket create bank --mode strong"));
-  const reader = kvAt(n1, await printed(kvAt(n1, ada)("user add archive --role reader")));
+  const reader = kvAt(
+    n1,
+    await printed(kvAt(n1, ada)("user add archive --role reader --all-buckets")),
+  );
   const warned = exitWith(0, "parts of transactions: keeping them whole needs the role operator");
   expect(await reader(`backup create ${backup}-partial --no-users`)).toMatchObject(
     exitWith(9, "lacks whole transactions"),

@@ -28,6 +28,8 @@ const EXPECTED: Readonly<Record<ErrorCode, number>> = {
   "members-refused": 4,
   "users-refused": 4,
   "users-changed": 4,
+  "user-exists": 4,
+  "user-not-found": 3,
   "data-at-stake": 4,
   "dev-failed": 4,
   "profile-in-progress": 4,

@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import type { StoredUsers } from "../../../core/access/stored-users.ts";
 import { userChanges } from "../../../core/access/user-changes.ts";
 import { operatorNames, parseUsersJson, type Users } from "../../../core/access/users.ts";
-import { listed } from "../../../health/names.ts";
+import { listed, namesText } from "../../../health/names.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { credentialsOf } from "../../open-client.ts";
 import type { Output } from "../../output/output.ts";
@@ -112,7 +112,7 @@ export async function planUsers(
     const stored = await store.import((users) => restoredUsers({ ...first, users }, saved, flags));
     const kept = new Set(userChanges(saved, stored).map(({ user }) => user));
     const names = [...saved.keys()].filter((name) => !kept.has(name));
-    await output.note(`restored the backup's users: ${names.join(", ") || "none"}`);
+    await output.note(`restored the backup's users: ${namesText(names) || "none"}`);
   };
   return wouldExpose ? { before: restore } : { after: restore };
 }
@@ -157,7 +157,7 @@ function restoredUsers(
   if (existingUsers === "keep") return new Map([...saved, ...users]);
   throw new CliError(
     EXIT.conflict,
-    `the cluster's users may be newer than the backup, which ${changes.join(", ")}; nothing was restored`,
+    `the cluster's users may be newer than the backup, which ${namesText(changes)}; nothing was restored`,
     "Omit --include-users to leave them as they are. --existing-users keep adds the missing users, removed ones too. --existing-users replace also makes revoked tokens work again.",
   );
 }

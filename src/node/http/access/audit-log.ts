@@ -1,4 +1,5 @@
-import type { Permission, User } from "../../../core/access/users.ts";
+import type { Permission } from "../../../core/access/permissions.ts";
+import type { User } from "../../../core/access/users.ts";
 import type { KvError } from "../../../core/errors.ts";
 import { LogRateLimiter } from "../../../core/limits/log-rate-limiter.ts";
 import { keyHash, recordKey } from "../../../core/record-key.ts";
@@ -11,6 +12,9 @@ const RATE = { perSecond: 0.1, burst: 20 };
 const FLUSH_MS = 10_000;
 /** Beyond this many kinds, all limits are reset. */
 const KINDS_MAX = 10_000;
+
+/** Log collectors cut or drop long lines, so a list of users is spread over several. */
+const USERS_PER_LINE_MAX = 100;
 
 export interface AuditedRequest {
   readonly request: RequestHead;
@@ -88,6 +92,14 @@ export class AuditLog {
     this.#omitted.set(kind, { write, count: 1 });
     this.#flushTimer ??= setTimeout(() => this.flush(), FLUSH_MS).unref();
   }
+}
+
+/** The parts of a list of users, one for each line. An empty list has one line too. */
+export function inLogLines<T>(users: readonly T[]): readonly (readonly T[])[] {
+  const length = Math.max(1, Math.ceil(users.length / USERS_PER_LINE_MAX));
+  return Array.from({ length }, (_, line) =>
+    users.slice(line * USERS_PER_LINE_MAX, (line + 1) * USERS_PER_LINE_MAX),
+  );
 }
 
 /** Most lines are omitted, so their fields are built only on demand, when the connection may be gone. */

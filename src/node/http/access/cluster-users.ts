@@ -1,10 +1,13 @@
 import type { ClusterSecret } from "../../../core/access/cluster-secret.ts";
-import { ANYBODY, isMonitoringUser, type User, type Users } from "../../../core/access/users.ts";
+import { isMonitoringUser } from "../../../core/access/permissions.ts";
+import type { StoredUsers } from "../../../core/access/stored-users.ts";
+import { ANYBODY, type User, type Users } from "../../../core/access/users.ts";
 import { KvError } from "../../../core/errors.ts";
-import type { Logger } from "../../../ports/telemetry.ts";
+import type { Logger, Telemetry } from "../../../ports/telemetry.ts";
 import type { ServedNode } from "../../../ports/served-node.ts";
 import type { RequestHead } from "../request/request-head.ts";
 import type { AccessGate } from "./access-gate.ts";
+import { UserEdits } from "./user-edits.ts";
 import { UserIndex, type Authenticator, type CertificatePolicy } from "./user-index.ts";
 
 /** Routes whose GET returns no keys, values or users, and which operators need most when the majority is gone. */
@@ -21,6 +24,8 @@ interface ClusterUsersModules extends CertificatePolicy {
   readonly node: Pick<
     ServedNode,
     | "canCoordinate"
+    | "change"
+    | "clock"
     | "clusterConfig"
     | "configConfirmed"
     | "cutOff"
@@ -29,6 +34,7 @@ interface ClusterUsersModules extends CertificatePolicy {
   >;
   readonly gate?: Pick<AccessGate, "lacksUsers">;
   readonly secret: ClusterSecret;
+  readonly telemetry: Telemetry;
   /** undefined if this process writes no audit lines for the cluster's users. */
   readonly log: Logger | undefined;
 }
@@ -46,18 +52,24 @@ interface ClusterUsersModules extends CertificatePolicy {
  * from one that has long since removed them.
  */
 export class ClusterUsers implements Authenticator {
-  readonly initialUsers: Users | undefined;
+  readonly edits: UserEdits;
   readonly #modules: ClusterUsersModules;
   readonly #initial: UserIndex | undefined;
   #stored: UserIndex | undefined;
 
   constructor(initial: Users | undefined, modules: ClusterUsersModules) {
     this.#modules = modules;
-    this.initialUsers = initial;
+    this.edits = new UserEdits({ ...modules, current: () => this.current });
     this.#initial =
       initial && new UserIndex(initial, { ...modules, origin: "--initial-users", log: undefined });
     this.#load();
     modules.node.watchConfig(() => this.#load());
+  }
+
+  /** Includes initial users that are not stored yet, so that a change in a cluster's first second keeps them. */
+  get current(): StoredUsers {
+    const revision = this.#modules.node.clusterConfig.access?.revision ?? 0;
+    return { revision, users: (this.#stored ?? this.#initial)?.all ?? new Map() };
   }
 
   /** The fingerprint of the users; undefined if there are none. */
@@ -108,9 +120,10 @@ export class ClusterUsers implements Authenticator {
   }
 
   #load(): void {
-    const users = this.#modules.node.clusterConfig.access?.users;
-    if (users === undefined) return;
-    this.#stored?.replace(users, "the cluster's users changed");
+    const { access } = this.#modules.node.clusterConfig;
+    if (access === undefined) return;
+    const { revision, users } = access;
+    this.edits.record(revision, this.#stored?.replace(users, "the cluster's users changed"));
     this.#stored ??= new UserIndex(users, { ...this.#modules, origin: "this cluster" });
   }
 

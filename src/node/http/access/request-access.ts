@@ -1,4 +1,5 @@
-import { ANYBODY, checkAllowed, type Permission, type User } from "../../../core/access/users.ts";
+import { checkAllowed, type Permission } from "../../../core/access/permissions.ts";
+import { ANYBODY, type User } from "../../../core/access/users.ts";
 import { KvError } from "../../../core/errors.ts";
 import type { Authenticator } from "./user-index.ts";
 import type { AuditedRequest, AuditLog } from "./audit-log.ts";
@@ -11,14 +12,12 @@ import type { Allowance, UserRates } from "./user-rates.ts";
 export interface RequestAccess {
   /** The user at the latest check. */
   readonly user: User;
+  /** Checks the permission, and keeps it for `recheck`. To reach keys, use the checks in `granted.ts`. */
   authorize(permission: Permission): void;
-  /**
-   * Repeats a check after a wait, during which the user may have been removed or restricted.
-   * @param permission by default, the one that was authorized last
-   */
-  recheck(permission?: Permission): void;
-  /** Repeats the checks of all that was authorized, such as each key of a transaction. */
-  recheckAll(): void;
+  /** Checks the permission without keeping it. */
+  check(permission: Permission): void;
+  /** Repeats the checks of all that was authorized, after a wait in which the user may have been removed or restricted. */
+  recheck(): void;
   /** Counts operations against the user's rate limit. @throws KvError `rate-limited` */
   charge(operations: number, allowance?: Allowance): void;
   /** Counts the work of a listing that has run, which delays the user's next listings. */
@@ -29,8 +28,8 @@ export interface RequestAccess {
 export const OPEN_ACCESS: RequestAccess = {
   user: ANYBODY,
   authorize: () => {},
+  check: () => {},
   recheck: () => {},
-  recheckAll: () => {},
   charge: () => {},
   surcharge: () => {},
 };
@@ -69,20 +68,20 @@ export class UserAccess implements RequestAccess {
   }
 
   authorize(permission: Permission): void {
-    this.recheck(permission);
+    this.check(permission);
     this.#permissions.push(permission);
     if (this.#user.role === "operator" && this.#user !== ANYBODY)
       this.#modules.audit.allowed(this.#audited, this.#user, permission);
   }
 
-  recheck(permission: Permission | undefined = this.#permissions.at(-1)): void {
+  check(permission: Permission): void {
     this.#user = this.#check(this.#user, permission);
   }
 
-  recheckAll(): void {
+  recheck(): void {
     this.#user = this.#check(this.#user, undefined);
     if (this.#user === this.#permitted) return;
-    for (const permission of this.#permissions) this.recheck(permission);
+    for (const permission of this.#permissions) this.check(permission);
     this.#permitted = this.#user;
   }
 
@@ -102,7 +101,7 @@ export class UserAccess implements RequestAccess {
         user = users?.userOf(this.#audited.request) ?? ANYBODY;
       const refused = user === ANYBODY ? refusal() : undefined;
       if (refused !== undefined) throw refused;
-      if (permission !== undefined) checkAllowed(user, permission.role, permission.bucket);
+      if (permission !== undefined) checkAllowed(user, permission);
       return user;
     } catch (error) {
       if (error instanceof KvError && error.code !== "starting-or-draining")

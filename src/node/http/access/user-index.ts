@@ -9,6 +9,7 @@ import type { Logger } from "../../../ports/telemetry.ts";
 import { certificateNameOf } from "../../io/certificates.ts";
 import { RELAYED_CLIENTS } from "../request/relayed-client.ts";
 import type { RequestHead } from "../request/request-head.ts";
+import { inLogLines } from "./audit-log.ts";
 import { tokenOf } from "./credentials.ts";
 import { hasProxyHeader } from "./origin-guard.ts";
 
@@ -34,8 +35,8 @@ export class UserIndex {
   readonly #certificateNames = new WeakMap<Socket, string>();
   readonly #modules: UserIndexModules;
   #byName: Users = new Map();
-  /** One fingerprint of the users per accepted cluster secret. There are several while the secret is rotated. */
-  #fingerprints: readonly string[] = [];
+  /** The fingerprints that were asked for, by cluster secret. There are several while the secret is rotated. */
+  readonly #fingerprints = new Map<string, string>();
   #byToken: ReadonlyMap<string, User> = new Map();
   /** Each connection's latest valid token, which saves hashing it again. Emptied whenever the users change. */
   #accepted = new WeakMap<Socket, AcceptedToken>();
@@ -44,29 +45,40 @@ export class UserIndex {
     this.#modules = modules;
     this.#apply(users);
     // The audit log gets all names, because changes made while the node was stopped have no audit lines of their own.
-    modules.log?.info(
-      { audit: "users-loaded", userNames: [...users.keys()] },
-      "the users were loaded",
-    );
+    for (const userNames of inLogLines([...users.keys()]))
+      modules.log?.info({ audit: "users-loaded", userNames }, "the users were loaded");
   }
 
   get all(): Users {
     return this.#byName;
   }
 
-  /** Logs each difference with this message. */
-  replace(users: Users, message: string): void {
+  /**
+   * Logs each difference with this message. An unchanged user keeps its object, and with it what is left of its rate
+   * limit, however often other users are added.
+   *
+   * @returns the names of the users that differ
+   */
+  replace(users: Users, message: string): readonly string[] {
     const changes = userChanges(this.#byName, users);
-    if (changes.length > 0) this.#apply(users);
+    if (changes.length === 0) return [];
+    const names = new Set(changes.map(({ user }) => user));
+    const merged = new Map(users);
+    for (const [name, old] of this.#byName) if (!names.has(name)) merged.set(name, old);
+    this.#apply(merged);
     for (const change of changes) this.#modules.log?.info(change, message);
+    return [...names];
   }
 
   /**
    * A fingerprint that is equal on nodes with the same users, so that operators can find a node with an outdated file.
    * It is keyed with the secret that currently signs, whose index is `signer`.
    */
-  get mark(): string | undefined {
-    return this.#fingerprints[this.#modules.secret.signer];
+  get mark(): string {
+    const { secret } = this.#modules;
+    // A cluster without a secret uses the empty string as the key.
+    const key = secret.macKeys("")[secret.signer] ?? "";
+    return this.#fingerprints.getOrInsertComputed(key, () => usersFingerprint(this.#byName, key));
   }
 
   /**
@@ -96,7 +108,7 @@ export class UserIndex {
     throw new KvError("unauthenticated", why);
   }
 
-  /** False if the users were replaced after {@link userOf} returned this user. It is cheaper than hashing the token. */
+  /** False if the user has changed since {@link userOf} returned it. It is cheaper than hashing the token. */
   isCurrent(user: User): boolean {
     return this.#byName.get(user.name) === user;
   }
@@ -130,10 +142,7 @@ export class UserIndex {
 
   #apply(users: Users): void {
     this.#byName = users;
-    // A cluster without a secret uses the empty string as the key.
-    this.#fingerprints = this.#modules.secret
-      .macKeys("")
-      .map((secret) => usersFingerprint(users, secret));
+    this.#fingerprints.clear();
     const byToken = new Map<string, User>();
     for (const user of users.values()) {
       if (user.tokenSha256 !== undefined) byToken.set(user.tokenSha256, user);

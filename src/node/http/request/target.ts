@@ -122,7 +122,7 @@ export function queryBytes(text: string): Uint8Array | undefined {
  * Decodes percent-encoding to bytes, without assuming a character encoding.
  * @returns undefined for a `%` without two digits
  */
-function percentBytes(text: string): Uint8Array | undefined {
+export function percentBytes(text: string): Uint8Array | undefined {
   // Each character of a request target stands for one byte.
   if (!text.includes("%")) return latin1(text);
   const decoded = new Uint8Array(text.length);

@@ -1,7 +1,8 @@
 import { addressText, isWildcard, type Address } from "../../../core/address.ts";
 import { isLoopback } from "../../../core/config/parse-config.ts";
 import type { CredentialStatus } from "../../../core/access/credential-status.ts";
-import { mayUse, type User } from "../../../core/access/users.ts";
+import { mayReadAll, mayUse } from "../../../core/access/permissions.ts";
+import type { User } from "../../../core/access/users.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import { isFinal } from "../../../core/layout/finalisation.ts";
@@ -120,7 +121,7 @@ export function statusVisibleTo(
 ): ClusterJson {
   const repairs = quorumRepairs.filter(({ bucket }) => mayUse(user, bucket as BucketName));
   const rest = repairs.length === 0 ? others : { ...others, quorumRepairs: repairs };
-  const visible = mirrors.filter(({ bucket }) => mayUse(user, bucket as BucketName));
+  const visible = mirrors.filter(({ bucket }) => mayReadAll(user, bucket as BucketName));
   const salvageLoss = loss && {
     refusedBuckets: loss.refusedBuckets.filter((name) => mayUse(user, name)),
     undefinedBuckets: loss.undefinedBuckets.filter(({ name }) => mayUse(user, name)),
@@ -136,7 +137,7 @@ export function statusVisibleTo(
 /** The buckets that the user may access. */
 export function bucketsJson({ buckets }: ClusterConfig, user: User): object {
   return {
-    bucketsShown: user.buckets === undefined ? "all" : "own",
+    bucketsShown: user.grants === undefined ? "all" : "own",
     buckets: [...buckets]
       .filter(([name]) => mayUse(user, name))
       .map(([name, bucket]) => ({ name, ...bucket, isNDefault: undefined })),

@@ -14,7 +14,7 @@ export function problemBody(error: KvError, requestId: string): string {
 
 export function problemJson(error: KvError, requestId: string): object {
   const { reason, retryAfterMs, writeId, needed, acked, deleted, siblings, etag } = error.data;
-  const { value, expiresAt, index, bucket, key } = error.data;
+  const { value, expiresAt, index, bucket, key, prefixes } = error.data;
   return {
     type: `/v1/errors/${error.code}`,
     title: ERROR_DOCS[error.code].title,
@@ -33,6 +33,7 @@ export function problemJson(error: KvError, requestId: string): object {
     retryAfterMs,
     deleted,
     siblings,
+    prefixes,
     etag,
     value,
     expiresAt: expiresAt === undefined ? undefined : new Date(expiresAt).toISOString(),

@@ -6,6 +6,7 @@ import { inDoubt } from "../../../core/in-doubt.ts";
 import { labelOfWrite } from "../../../core/key-operations.ts";
 import { fieldsOf } from "../../../core/encoding/json-fields.ts";
 import type { BatchItem, BatchResult } from "../../../ports/operations.ts";
+import { grantedItem, type GrantedItem } from "../access/granted.ts";
 import { BatchItemParser, itemsOf } from "../request/batch-items.ts";
 import { readBody, timeoutLeft } from "../request-body.ts";
 import { checkDigests } from "../request/digests.ts";
@@ -61,15 +62,15 @@ export async function handleBatch(exchange: Exchange, modules: RouteModules): Pr
   const isLarge = body.length > ONE_TURN_BYTES_MAX;
   // `parsed` has an entry for every operation. `items` has only the valid and permitted ones, which are run.
   let parsed: (BatchItem | KvError)[] = [];
-  const items: BatchItem[] = [];
+  const items: GrantedItem[] = [];
   for (const operation of rawItems) {
     if (isLarge && parsed.length % ITEMS_PER_TURN === ITEMS_PER_TURN - 1) await nextTurn();
     parsed.push(parseItem(operation, parsed.length, parser));
   }
   // A denied write is ranked too: the user's permissions may change before a repeat.
   if (derivedId !== undefined) parsed = withBatchIds(parsed, derivedId);
-  parsed = parsed.map((item) => denialOf(item, exchange) ?? item);
-  for (const item of parsed) {
+  const checked = parsed.map((item) => grantedOrDenial(item, exchange));
+  for (const item of checked) {
     if (item instanceof KvError) continue;
     items.push(item);
     diagnostics.hotKeys.count(item.bucket, item.key, item.kind === "read" ? "reads" : "writes");
@@ -90,7 +91,7 @@ export async function handleBatch(exchange: Exchange, modules: RouteModules): Pr
   if (batchError !== undefined) {
     throw hasRetriedWrite(rawItems, attempt) ? inDoubt(batchError) : batchError;
   }
-  const responses = resultsInRequestOrder(rawItems, parsed, results, { attempt, exchange, view });
+  const responses = resultsInRequestOrder(rawItems, checked, results, { attempt, exchange, view });
   // A read-only bucket is a mirror of one in another cluster. After a failover between them, a new connection may reach
   // the cluster that accepts writes.
   if (responses.some((one) => one.kind === "failed" && one.error.code === "bucket-read-only"))
@@ -138,12 +139,10 @@ function parseItem(
   }
 }
 
-function denialOf(item: BatchItem | KvError, { access }: Exchange): KvError | undefined {
-  if (item instanceof KvError) return undefined;
-  const { kind, bucket, key } = item;
+function grantedOrDenial(item: BatchItem | KvError, { access }: Exchange): GrantedItem | KvError {
+  if (item instanceof KvError) return item;
   try {
-    access.authorize({ role: kind === "write" ? "writer" : "reader", bucket, key });
-    return undefined;
+    return grantedItem(access, item);
   } catch (error) {
     if (error instanceof KvError) return error;
     throw error;
@@ -201,7 +200,7 @@ function readDenial(
 ): KvError | undefined {
   if (kind !== "read") return undefined;
   try {
-    exchange.access.recheck({ role: "reader", bucket, key });
+    exchange.access.check({ role: "reader", bucket, key });
     return exchange.siteRefusal?.() ?? outdatedCopyRefusal(view.clusterConfig, bucket);
   } catch (error) {
     if (error instanceof KvError) return error;

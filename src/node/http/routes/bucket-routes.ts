@@ -5,7 +5,8 @@ import { parseBucketName, type BucketName } from "../../../core/ids.ts";
 import { checkRemovable } from "../../../core/layout/config-change.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import { propertiesJson } from "../../../core/layout/config-json.ts";
-import { checkNoGrants, mayUse, type User } from "../../../core/access/users.ts";
+import { checkNoGrants, mayReadAll, mayUse } from "../../../core/access/permissions.ts";
+import type { User } from "../../../core/access/users.ts";
 import { clusterUsage } from "../../../core/usage/cluster-usage.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { changeConfig, parseConfigRequest, readJson } from "./config-request.ts";
@@ -46,7 +47,7 @@ export async function handleBucket(exchange: Exchange, modules: RouteModules): P
     const changed = await changeConfig(exchange, modules, { requested, timeoutMs });
     return respondJson(exchange, versionedBucketJson(changed, name));
   }
-  exchange.access.authorize({ role: "reader", bucket: name });
+  exchange.access.authorize({ role: "reader", bucket: name, isAnyKey: true });
   await modules.operations.caughtUp("not-applied", timeoutMs);
   respondJson(exchange, versionedBucketJson(modules.view.clusterConfig, name));
 }
@@ -110,7 +111,7 @@ function bucketJson({ buckets }: ClusterConfig, name: BucketName): object {
 }
 
 /**
- * `GET /v1/usage`: the estimated size of the buckets that the user may access. It needs no quorum. Like other
+ * `GET /v1/usage`: the estimated size of the buckets that the user may read in full. It needs no quorum. Like other
  * monitoring responses, it is sent even when the byte budget for clients is exhausted.
  */
 export async function showUsage(exchange: Exchange, { view }: RouteModules): Promise<void> {
@@ -118,7 +119,7 @@ export async function showUsage(exchange: Exchange, { view }: RouteModules): Pro
   exchange.exemptFromBudget();
   const responses = await view.usage(timeoutMs);
   const names = [...view.clusterConfig.buckets.keys()].filter((name) =>
-    mayUse(exchange.access.user, name),
+    mayReadAll(exchange.access.user, name),
   );
   respondJson(exchange, clusterUsage(names.toSorted(), responses));
 }

@@ -6,6 +6,7 @@ import {
 } from "../../../ports/operations.ts";
 import { changeText } from "../response/change-json.ts";
 import { listBodyOfTexts } from "../response/list-body.ts";
+import { readableRange } from "../access/granted.ts";
 import type { Exchange } from "../exchange.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkKvHeaders } from "../request/headers.ts";
@@ -27,7 +28,7 @@ const BODIES = new WeakMap<ChangesResult, Promise<Uint8Array>>();
 export async function handleChanges(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { request, requestId, traceparent, span, user } = exchange;
   const { bucket, query } = parseChangesTarget(request.url ?? "");
-  exchange.access.authorize({ role: "reader", bucket });
+  exchange.access.check({ role: "reader", bucket, isAnyKey: true });
   checkKvHeaders(request);
   rejectConditionalHeaders(request, "read");
   const isStream = request.headers.accept?.toLowerCase().includes(STREAM_TYPE) === true;
@@ -38,7 +39,7 @@ export async function handleChanges(exchange: Exchange, modules: RouteModules): 
   // A client that reads without waiting until it is current, as a backup does, needs an error to back off or give up.
   const acceptsPartial =
     isStream || parameters.wait || PREFERS_PARTIAL.test(String(request.headers["prefer"] ?? ""));
-  const requested = {
+  const requested = readableRange(exchange.access, {
     ...traced,
     bucket,
     prefix,
@@ -47,7 +48,7 @@ export async function handleChanges(exchange: Exchange, modules: RouteModules): 
     withValues,
     hasLeft,
     acceptsPartial,
-  };
+  });
   if (isStream) return streamChanges(exchange, requested, modules);
   exchange.access.charge(1);
   const { operations, requestTimeoutMaxMs } = modules;

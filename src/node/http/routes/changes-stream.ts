@@ -5,6 +5,7 @@ import { KvError } from "../../../core/errors.ts";
 import type { Change, ChangesRequest, ChangesResult } from "../../../ports/operations.ts";
 import { changeText } from "../response/change-json.ts";
 import { problemJson } from "../response/problem.ts";
+import type { ReadableRange } from "../access/granted.ts";
 import type { Exchange } from "../exchange.ts";
 import type { RouteModules } from "./route.ts";
 
@@ -30,7 +31,7 @@ const PARTIAL_MS_MAX = 15_000;
 /** The size of one chunk. The stream yields to the event loop between chunks. */
 const PIECE_LENGTH = 64 * 1024;
 
-type StreamRequest = Omit<ChangesRequest, "waitMs" | "timeoutMs">;
+type StreamRequest = Omit<ChangesRequest, "waitMs" | "timeoutMs"> & ReadableRange;
 
 /** Streams one server-sent event per change (https://html.spec.whatwg.org/multipage/server-sent-events.html). */
 export async function streamChanges(
@@ -108,7 +109,7 @@ function isTransient(error: unknown): boolean {
 /** @throws KvError a failure that lasts longer than {@link RETRY_MS_MAX}; `forbidden`, `unauthenticated` */
 async function nextPage(
   exchange: Exchange,
-  requested: Omit<ChangesRequest, "timeoutMs">,
+  requested: StreamRequest & Pick<ChangesRequest, "waitMs">,
   { operations }: RouteModules,
 ): Promise<ChangesResult> {
   const begun = performance.now();

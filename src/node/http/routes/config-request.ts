@@ -18,31 +18,34 @@ const BODY_BYTES_MAX = 16 * 1024;
 
 export async function changeConfig(
   exchange: Exchange,
-  { change, operations, telemetry, view }: RouteModules,
+  modules: RouteModules,
   {
     requested,
     timeoutMs,
   }: { readonly requested: ConfigChange; readonly timeoutMs: number | undefined },
 ): Promise<ClusterConfig> {
+  const { change, operations, view } = modules;
   if (requested.kind === "plan") rejectLiveAsDead(requested, view);
-  const { requestId, sentAfter, traceparent, span, access } = exchange;
+  const { sentAfter, access } = exchange;
   // A request that waited in a paused node may have been meant for an earlier bucket of the same name.
   if (requested.kind === "put" || requested.kind === "remove")
     await operations.checkNotDelayed({ bucket: requested.name, sentAfter, arrival: exchange });
   access.recheck();
   const clusterConfig = await change(requested, timeoutMs);
-  const auditLine = {
-    audit: "config-changed",
-    user: access.user.name,
-    requestId,
-    traceparent,
-    ...traceFields(span, traceparent),
-    // The hashes of tokens are never logged.
-    change: requested.kind === "users" ? { kind: "users" } : changeJson(requested),
-    configVersion: clusterConfig.version,
-  };
-  telemetry.log.info(auditLine, "a user changed the cluster configuration");
+  // The hashes of tokens are never logged.
+  const logged = requested.kind === "users" ? { kind: "users" } : changeJson(requested);
+  logConfigChange(exchange, modules, { change: logged, configVersion: clusterConfig.version });
   return clusterConfig;
+}
+
+export function logConfigChange(
+  { access, requestId, span, traceparent }: Exchange,
+  { telemetry }: RouteModules,
+  made: { readonly change: unknown; readonly configVersion: number },
+): void {
+  const traced = { requestId, traceparent, ...traceFields(span, traceparent) };
+  const auditLine = { audit: "config-changed", user: access.user.name, ...traced, ...made };
+  telemetry.log.info(auditLine, "a user changed the cluster configuration");
 }
 
 /**

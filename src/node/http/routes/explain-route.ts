@@ -8,6 +8,7 @@ import type { Member } from "../../../core/layout/member.ts";
 import { dotText } from "../../../core/version/dot.ts";
 import type { NodeView } from "../../../ports/node-view.ts";
 import type { ExplainResult, Placement } from "../../../ports/operations.ts";
+import type { ReadableKey } from "../access/granted.ts";
 import type { Exchange } from "../exchange.ts";
 import { respondJson } from "./node-routes.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
@@ -28,7 +29,7 @@ export function isExplainRequest({ query }: KeyTarget): boolean {
 /** `GET …?explain`, for operators: what each replica stores, or which members are the replicas. */
 export async function explainKey(
   exchange: Exchange,
-  { bucket, key, query }: KeyTarget,
+  { bucket, key, query }: KeyTarget & ReadableKey,
   { operations, view }: RouteModules,
 ): Promise<void> {
   exchange.access.authorize({ role: "operator" });

@@ -7,6 +7,7 @@ import { newestOtherWrite } from "../../../core/version/other-writes.ts";
 import { leaseFlagOf } from "../../../core/version/strong/lease.ts";
 import type { Version } from "../../../core/version/version.ts";
 import type { ReadResult } from "../../../ports/operations.ts";
+import type { ReadableKey } from "../access/granted.ts";
 import type { Exchange } from "../exchange.ts";
 import { slotOf } from "../overload/key-contention.ts";
 import { countRefused } from "../overload/refusals.ts";
@@ -44,7 +45,7 @@ const NO_HEADERS: readonly string[] = [];
 
 export async function getKey(
   exchange: Exchange,
-  target: KeyTarget,
+  target: KeyTarget & ReadableKey,
   modules: RouteModules,
 ): Promise<void> {
   if (isExplainRequest(target)) return explainKey(exchange, target, modules);

@@ -3,6 +3,7 @@ import type { WriteFields } from "../../../core/version/client-write.ts";
 import { labelOfWrite } from "../../../core/key-operations.ts";
 import { isLabelled } from "../../../core/version/strong/lease-label.ts";
 import type { WriteRequest, WriteResult } from "../../../ports/operations.ts";
+import type { WritableKey } from "../access/granted.ts";
 import type { Allowance } from "../access/user-rates.ts";
 import type { Exchange } from "../exchange.ts";
 import { slotOf } from "../overload/key-contention.ts";
@@ -39,7 +40,7 @@ interface ParsedWrite extends WriteRequest {
 
 export async function putKey(
   exchange: Exchange,
-  target: KeyTarget,
+  target: KeyTarget & WritableKey,
   modules: RouteModules,
 ): Promise<void> {
   const { request } = exchange;
@@ -67,7 +68,7 @@ export async function putKey(
 
 export async function deleteKey(
   exchange: Exchange,
-  target: KeyTarget,
+  target: KeyTarget & WritableKey,
   modules: RouteModules,
 ): Promise<void> {
   const requested = writeRequestOf(exchange, target, parseQuery(target.query, "delete"));
@@ -77,7 +78,7 @@ export async function deleteKey(
 /** A touch changes only the TTL of the key's value. */
 export async function touchKey(
   exchange: Exchange,
-  target: KeyTarget,
+  target: KeyTarget & WritableKey,
   modules: RouteModules,
 ): Promise<void> {
   const parameters = parseQuery(target.query, "touch");
@@ -88,7 +89,7 @@ export async function touchKey(
 
 export async function incrementKey(
   exchange: Exchange,
-  target: KeyTarget,
+  target: KeyTarget & WritableKey,
   modules: RouteModules,
 ): Promise<void> {
   const { headers } = exchange.request;
@@ -116,7 +117,7 @@ export async function incrementKey(
 
 function write(
   exchange: Exchange,
-  requested: WriteRequest,
+  requested: WriteRequest & WritableKey,
   modules: RouteModules,
 ): Promise<WriteResult> {
   const { bucket, content, timeoutMs, update, wait } = requested;
@@ -173,7 +174,7 @@ export function kindOf(allowance: Allowance, valueBytes: number): RequestKind {
  */
 function startWrite(
   exchange: Exchange,
-  requested: WriteRequest,
+  requested: WriteRequest & WritableKey,
   { operations }: RouteModules,
 ): Promise<WriteResult> {
   const writeId = derivedIdOf(exchange);
@@ -190,9 +191,9 @@ function startWrite(
 /** Parses what all writes have in common. */
 function writeRequestOf(
   exchange: Exchange,
-  { bucket, key }: KeyTarget,
+  { bucket, key }: KeyTarget & WritableKey,
   parameters: Parameters,
-): ParsedWrite & WriteFields {
+): ParsedWrite & WriteFields & WritableKey {
   const { request, requestId, traceparent, span, user } = exchange;
   const { w, timeoutMs, durability, restoreStart, wait, lease } = parameters;
   const { ttlSeconds, keepTtl, expiresBy } = parameters;

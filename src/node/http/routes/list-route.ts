@@ -5,6 +5,7 @@ import { beginsWith, type KeySelection } from "../../../core/listing/key-range.t
 import type { ListedMetadata } from "../../../core/listing/listed-metadata.ts";
 import { KEY_OPERATIONS } from "../../../core/key-operations.ts";
 import { LIST_LIMIT_MAX, type ReadResult } from "../../../ports/operations.ts";
+import { readableRange } from "../access/granted.ts";
 import { hasProxyHeader } from "../access/origin-guard.ts";
 import type { Exchange } from "../exchange.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
@@ -26,7 +27,7 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
   const { diagnostics, operations, shedder } = modules;
   const { request, requestId, traceparent, span, user } = exchange;
   const { bucket, query } = parseListTarget(request.url ?? "");
-  exchange.access.authorize({ role: "reader", bucket });
+  exchange.access.check({ role: "reader", bucket, isAnyKey: true });
   // A listing counts as one operation towards the user's rate limit now, and for the records that it scanned later.
   exchange.access.charge(1, "listing");
   checkKvHeaders(request);
@@ -54,10 +55,7 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
   if (countsOnly) checkCount(parameters);
   const selection = selectionOf(parameters);
   const { prefix, start, end, reverse } = selection;
-  diagnostics.hotKeys.countListing(bucket, selection);
-  // Fail before reading values that could not be sent.
-  if (withValues) exchange.checkResponseBudget();
-  const requested = {
+  const requested = readableRange(exchange.access, {
     requestId,
     traceparent,
     span,
@@ -79,7 +77,10 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
     onlyCursor,
     countsOnly,
     hasLeft: () => exchange.hasClientClosed,
-  };
+  });
+  diagnostics.hotKeys.countListing(bucket, selection);
+  // Fail before reading values that could not be sent.
+  if (withValues) exchange.checkResponseBudget();
   const page = await shedder.run(exchange, {
     kind: "list",
     keys: 1,

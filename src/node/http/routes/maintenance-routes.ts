@@ -85,9 +85,8 @@ export async function handlePausedReads(exchange: Exchange, modules: RouteModule
     throw new KvError("request-invalid", "the body has either cursor and buckets, or since");
   const cursors = new Map(since.map(([name, text]) => [parseBucketName(name), String(text)]));
   const buckets = new Set(isOfKeys ? texts.map((name) => parseBucketName(name)) : cursors.keys());
-  for (const bucket of buckets) access.recheck({ role: "reader", bucket });
   exchange.checkResponseBudget();
-  const reads = new PausedReads({ requestId, traceparent, span, user }, modules);
+  const reads = new PausedReads({ requestId, traceparent, span, user }, { ...modules, access });
   const feedsJson = async (): Promise<object> => {
     const { atMs, ...last } = await reads.feeds(cursors);
     return { ...last, at: new Date(atMs).toISOString(), since: Object.fromEntries(cursors) };
@@ -99,6 +98,7 @@ export async function handlePausedReads(exchange: Exchange, modules: RouteModule
     (change) => ({ bucket: change.bucket, ...changeJson(change, true) }),
     end,
   );
+  access.recheck();
   exchange.respond(200, ["Content-Type", "application/json", "Cache-Control", "no-store"], body);
 }
 

@@ -1,4 +1,4 @@
-import { mayUse, type Role } from "../../../core/access/users.ts";
+import { mayReadAll } from "../../../core/access/permissions.ts";
 import { base64, base64url, fromBase64url } from "../../../core/encoding/bytes.ts";
 import { KvError } from "../../../core/errors.ts";
 import { msOfTimestamp, timestampOfMs, type HlcTimestamp } from "../../../core/hlc.ts";
@@ -20,6 +20,7 @@ import {
   type MirrorDifference,
 } from "../../../ports/mirrors.ts";
 import type { LogFields } from "../../../ports/telemetry.ts";
+import { readableBucket, type ReadableBucket } from "../access/granted.ts";
 import type { Exchange } from "../exchange.ts";
 import { readBody } from "../request-body.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
@@ -51,7 +52,7 @@ export async function handleMirrors(exchange: Exchange, modules: RouteModules): 
   // The user may have been removed or restricted during the wait.
   access.recheck();
   respondJson(exchange, {
-    mirrors: all.filter(({ bucket }) => mayUse(access.user, parseBucketName(bucket))),
+    mirrors: all.filter(({ bucket }) => mayReadAll(access.user, parseBucketName(bucket))),
   });
 }
 
@@ -142,23 +143,16 @@ export async function showRecentKeys(exchange: Exchange, { mirrors }: RouteModul
  * `/v1/mirrors/{bucket}/replication`. With a POST, the other site fetches changes. With a GET, a client that knows
  * several sites (its option `sites`) asks whether this one accepts the bucket's writes.
  */
-export async function handleReplication(
-  exchange: Exchange,
-  { mirrors, operations, view }: RouteModules,
-): Promise<void> {
+export async function handleReplication(exchange: Exchange, modules: RouteModules): Promise<void> {
+  if (exchange.request.method === "GET") return showSite(exchange, modules);
   const { bucket, query } = authorizedTarget(exchange, "reader", "/replication");
   parseQuery(query, "plain");
-  if (exchange.request.method === "GET") {
-    // Wait for the newest configuration, which may contain a failover. `not-applied` is a timeout's outcome.
-    await operations.caughtUp("not-applied");
-    return respondJson(exchange, siteReport(view.clusterConfig, bucket, view.clusterId));
-  }
   const request = await readBody(exchange, { bytesMax: MIRROR_REQUEST_BYTES_MAX });
   checkDigests(exchange.request, request);
   // One operation of the user's rate limit.
   exchange.access.charge(1);
   exchange.checkResponseBudget();
-  const body = await mirrors.serve(bucket, request, exchange.access.user);
+  const body = await modules.mirrors.serve(bucket, request, exchange.access.user);
   // Access and the byte budget may have changed during the read. `respond` checks them again only for a GET, but this
   // POST only reads too.
   exchange.access.recheck();
@@ -166,17 +160,35 @@ export async function handleReplication(
   exchange.respond(200, ["Content-Type", MIRROR_CONTENT_TYPE, "Cache-Control", "no-store"], body);
 }
 
-/** Parses the bucket from the path, which ends with `suffix`, and checks that the user has the role for it. */
+async function showSite(exchange: Exchange, { operations, view }: RouteModules): Promise<void> {
+  const { bucket, query } = targetOf(exchange, "/replication");
+  exchange.access.authorize({ role: "reader", bucket, isAnyKey: true });
+  checkKvHeaders(exchange.request);
+  parseQuery(query, "plain");
+  // Wait for the newest configuration, which may contain a failover. `not-applied` is a timeout's outcome.
+  await operations.caughtUp("not-applied");
+  respondJson(exchange, siteReport(view.clusterConfig, bucket, view.clusterId));
+}
+
+/** Checks that the user has the role for the whole bucket. */
 function authorizedTarget(
-  { access, request }: Exchange,
-  role: Role,
+  exchange: Exchange,
+  role: "reader" | "operator",
   suffix = "",
+): { readonly bucket: ReadableBucket; readonly query: string } {
+  const target = targetOf(exchange, suffix);
+  const bucket = readableBucket(exchange.access, target.bucket, role);
+  checkKvHeaders(exchange.request);
+  return { bucket, query: target.query };
+}
+
+/** Parses the bucket from the path, which ends with `suffix`. */
+function targetOf(
+  { request }: Exchange,
+  suffix: string,
 ): { readonly bucket: BucketName; readonly query: string } {
   const { path, query } = splitTarget(request.url ?? "");
-  const bucket = parseBucketName(path.slice(PREFIX.length, path.length - suffix.length));
-  access.authorize({ role, bucket });
-  checkKvHeaders(request);
-  return { bucket, query };
+  return { bucket: parseBucketName(path.slice(PREFIX.length, path.length - suffix.length)), query };
 }
 
 function parseAfter(text: string | undefined): Key | undefined {

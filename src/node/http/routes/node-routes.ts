@@ -95,7 +95,7 @@ export function showRouting(exchange: Exchange, { view }: RouteModules): void {
   checkNoParameters(exchange);
   const { request } = exchange;
   const name = parseBucketName(splitTarget(request.url ?? "").path.slice(ROUTING_PATH.length));
-  exchange.access.authorize({ role: "reader", bucket: name });
+  exchange.access.authorize({ role: "reader", bucket: name, isAnyKey: true });
   const { buckets, finalisation, layout } = view.clusterConfig;
   const bucket = buckets.get(name);
   if (bucket === undefined) throw bucketNotFound(name);

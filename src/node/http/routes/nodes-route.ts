@@ -26,10 +26,8 @@ export async function showNodes(
       status: report.status && statusVisibleTo(caller, report.status),
     }))
     .toSorted((a, b) => placeOf(a.node, ids) - placeOf(b.node, ids));
-  const user =
-    caller === ANYBODY
-      ? undefined
-      : { name: caller.name, role: caller.role, requestsPerSecond: caller.requestsPerSecond };
+  const { name, role, grants, requestsPerSecond } = caller;
+  const user = caller === ANYBODY ? undefined : { name, role, grants, requestsPerSecond };
   const ofDev = { dev: dev.all ?? null, devNetwork: dev.all && dev.network };
   const text = utf8(`${JSON.stringify({ node: view.id, user, nodes, ...ofDev })}\n`);
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];

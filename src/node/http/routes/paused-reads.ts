@@ -4,12 +4,9 @@ import { msOfTimestamp } from "../../../core/hlc.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import { bucketOfRecordKey, keyOfRecordKey, type RecordKey } from "../../../core/record-key.ts";
 import type { NodeView, Paused, PauseScope, UsedKeys } from "../../../ports/node-view.ts";
-import {
-  LIST_LIMIT_MAX,
-  type Change,
-  type Operations,
-  type Traced,
-} from "../../../ports/operations.ts";
+import { LIST_LIMIT_MAX, type Change, type Traced } from "../../../ports/operations.ts";
+import { readableKey, readableRange, type GrantedOperations } from "../access/granted.ts";
+import type { RequestAccess } from "../access/request-access.ts";
 
 const ROUNDS_MAX = 8;
 /** No further read starts after values of this size. The backup continues with another request. */
@@ -19,7 +16,8 @@ const CONCURRENT_READS = 32;
 const REPEAT_MS_MAX = 1_000;
 
 interface Modules {
-  readonly operations: Pick<Operations, "changes" | "read">;
+  readonly access: RequestAccess;
+  readonly operations: Pick<GrantedOperations, "changes" | "read">;
   readonly view: Pick<NodeView, "clockOffsetMaxMs" | "writePause">;
 }
 
@@ -98,13 +96,13 @@ export class PausedReads {
     sinceMs: number,
   ): Promise<boolean> {
     const page = { prefix: EMPTY_BYTES, limit: LIST_LIMIT_MAX, waitMs: 0, withValues: true };
-    const request = {
+    const request = readableRange(this.#modules.access, {
       ...this.#traced,
       ...page,
       bucket,
       since: cursors.get(bucket),
       timeoutMs: undefined,
-    };
+    });
     const { changes, cursor, isCurrent } = await this.#modules.operations.changes(request);
     for (const change of changes) this.#add(bucket, change);
     cursors.set(bucket, cursor);
@@ -120,7 +118,8 @@ export class PausedReads {
   async #read(keys: readonly RecordKey[]): Promise<boolean> {
     const read = async (recordKey: RecordKey): Promise<void> => {
       const [bucket, key] = [bucketOfRecordKey(recordKey), keyOfRecordKey(recordKey)];
-      const request = { ...this.#traced, bucket, key, r: undefined, timeoutMs: undefined };
+      const address = readableKey(this.#modules.access, { bucket, key });
+      const request = { ...this.#traced, ...address, r: undefined, timeoutMs: undefined };
       this.#add(bucket, { ...(await this.#modules.operations.read(request)), key });
     };
     for (let at = 0; at < keys.length; at += CONCURRENT_READS) {

@@ -2,9 +2,7 @@ import type { KEY_METHODS } from "../../../core/key-operations.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import type { ConfigChange } from "../../../core/layout/config-change.ts";
 import type { DevNodes } from "../../../ports/dev-nodes.ts";
-import type { Mirrors } from "../../../ports/mirrors.ts";
 import type { NodeView, ProcessView } from "../../../ports/node-view.ts";
-import type { Operations } from "../../../ports/operations.ts";
 import type { Diagnostics } from "../../io/debug/diagnostics.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { SystemTelemetry } from "../../io/telemetry.ts";
@@ -15,6 +13,7 @@ import type { LoadShedder } from "../overload/load-shedder.ts";
 import type { RequestHead } from "../request/request-head.ts";
 import type { HttpDates } from "../response/http-dates.ts";
 import type { ClusterUsers } from "../access/cluster-users.ts";
+import type { GrantedMirrors, GrantedOperations } from "../access/granted.ts";
 import type { Authenticator, UserIndex } from "../access/user-index.ts";
 
 type Method = (typeof KEY_METHODS)[number];
@@ -49,8 +48,8 @@ export interface Route {
 }
 
 export interface RouteModules {
-  /** The coordinator. */
-  readonly operations: Operations;
+  /** The coordinator, which takes only requests that the user's grants cover. */
+  readonly operations: GrantedOperations;
   /** Every operation that does not wait for a change passes it on its way to the coordinator. */
   readonly shedder: Pick<LoadShedder, "isRefusing" | "refuse" | "run">;
   /** What this node knows about itself and its cluster. */
@@ -61,7 +60,7 @@ export interface RouteModules {
   readonly clusterUsers?: ClusterUsers | undefined;
   /** The users of `--users`, which replace the cluster's. */
   readonly users?: (Authenticator & Pick<UserIndex, "all">) | undefined;
-  readonly mirrors: Omit<Mirrors, "latest">;
+  readonly mirrors: GrantedMirrors;
   readonly dev: DevNodes;
   readonly diagnostics: Diagnostics;
   readonly telemetry: Pick<SystemTelemetry, keyof Telemetry | "requests" | "scrape" | "usage">;

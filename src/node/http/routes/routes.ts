@@ -30,7 +30,7 @@ import {
 import { handleAtomicRead, handleTransaction } from "./transaction-routes.ts";
 import { KEY_METHODS } from "../../../core/key-operations.ts";
 import type { Route, RouteModules } from "./route.ts";
-import { exportUsers, handleUsers } from "./user-routes.ts";
+import { exportUsers, handleUser, handleUsers } from "./user-routes.ts";
 
 const READ = ["GET", "HEAD"] as const;
 const ALL = ["GET", "HEAD", "PUT", "DELETE"] as const;
@@ -76,6 +76,7 @@ export const ROUTES: readonly Route[] = [
   { path: "/v1/members", methods: READ, handle: handleMembers },
   { path: "/v1/users", methods: [...READ, "PUT"], handle: handleUsers },
   { path: "/v1/users/export", methods: READ, handle: exportUsers },
+  { path: "/v1/user/{name}", methods: [...READ, "PUT"], handle: handleUser },
   {
     path: "/v1/mirrors/{bucket}/replication",
     methods: ["GET", "POST"],

@@ -8,6 +8,7 @@ import type {
   TransactionOperation,
   TransactionResult,
 } from "../../../ports/operations.ts";
+import { grantedStep, readableKey } from "../access/granted.ts";
 import type { Exchange } from "../exchange.ts";
 import { itemsOf } from "../request/batch-items.ts";
 import { readBody, timeoutLeft } from "../request-body.ts";
@@ -32,9 +33,7 @@ export async function handleTransaction(exchange: Exchange, modules: RouteModule
   const { access, request, requestId, sentAfter, traceparent, span, user } = exchange;
   const sentId = writeIdOf(request);
   const { items, timeoutMs } = await readItems(exchange, "transaction", "operations");
-  const operations = parseOperations(items);
-  for (const { bucket, key, write } of operations)
-    access.authorize({ role: write === undefined ? "reader" : "writer", bucket, key });
+  const operations = parseOperations(items).map((step) => grantedStep(access, step));
   for (const { bucket, key, write } of operations)
     modules.diagnostics.hotKeys.count(bucket, key, write === undefined ? "reads" : "writes");
   const traced = { requestId, traceparent, span, user };
@@ -73,8 +72,7 @@ export async function handleAtomicRead(exchange: Exchange, modules: RouteModules
   // The response may be large, so fail before any work is done if the byte budget for responses is used up.
   exchange.checkResponseBudget();
   const { items, timeoutMs } = await readItems(exchange, "atomic read", "keys");
-  const keys = parseKeys(items);
-  for (const { bucket, key } of keys) access.authorize({ role: "reader", bucket, key });
+  const keys = parseKeys(items).map((address) => readableKey(access, address));
   for (const { bucket, key } of keys) diagnostics.hotKeys.count(bucket, key, "reads");
   const traced = { requestId, traceparent, span, user };
   const found = await shedder.run(exchange, {
@@ -87,8 +85,8 @@ export async function handleAtomicRead(exchange: Exchange, modules: RouteModules
   const results = found.map((result) => ({ kind: "read", result }) as const);
   const body = await batchBody(results, requestId);
   // The user may have been removed or restricted during the read.
-  for (const { bucket, key } of keys) {
-    access.recheck({ role: "reader", bucket, key });
+  access.recheck();
+  for (const { bucket } of keys) {
     const outdated = outdatedCopyRefusal(view.clusterConfig, bucket);
     if (outdated !== undefined) throw outdated;
   }

@@ -1,5 +1,6 @@
 import { ConcurrencyLimit } from "../../../coordinator/admission/concurrency-limit.ts";
-import { ANYBODY, mayUse, type User } from "../../../core/access/users.ts";
+import { mayReadAll } from "../../../core/access/permissions.ts";
+import { ANYBODY, type User } from "../../../core/access/users.ts";
 import { checkExpiredValues } from "../../../core/mirror/expired-values.ts";
 import { confirmConfig } from "../../../coordinator/admission/config-guard.ts";
 import { propertiesOf } from "../../../coordinator/target.ts";
@@ -230,7 +231,7 @@ export class MirrorService implements Mirrors {
 
   #readableBuckets(user: User): readonly PeerBucket[] {
     const config = this.#modules.clusterConfig();
-    const names = [...config.buckets.keys()].filter((name) => mayUse(user, name)).toSorted();
+    const names = [...config.buckets.keys()].filter((name) => mayReadAll(user, name)).toSorted();
     return names.map((name) => ({ bucket: name, role: mirrorOf(config, name)?.role ?? null }));
   }
 

@@ -1,19 +1,33 @@
+import { useQuery } from "@tanstack/preact-query";
+import { useState } from "preact/hooks";
 import type { UserList } from "../../../client/calls/user-calls.ts";
+import { grantsText } from "../../../health/grants-text.ts";
 import { listed } from "../../../health/names.ts";
 import { Card } from "../../parts/card.tsx";
 import { Empty, Notice } from "../../parts/notice.tsx";
-import { usePolled } from "../node/use-polled.ts";
+import { requestJson } from "../../parts/request.ts";
+import { SearchField } from "../../parts/search-field.tsx";
+import { CONFIG } from "../node/queries.ts";
 import { isOperator } from "../node/user.ts";
 import { ErrorNotice } from "../../parts/error-notice.tsx";
 
-const COLUMNS = ["User", "Role", "Buckets", "Authentication", "Requests/s"];
+const COLUMNS = ["User", "Role", "Grants", "Authentication", "Requests/s"];
+const ROWS_MAX = 200;
 
 export function Users() {
   return isOperator.value ? <UsersCard /> : <Empty>Only operators can list the users.</Empty>;
 }
 
+/** Not polled, because the list may have several megabytes. */
+function useUsers() {
+  return useQuery({
+    queryKey: [CONFIG, "users"],
+    queryFn: ({ signal }) => requestJson<UserList>("v1/users", { signal }),
+  });
+}
+
 function UsersCard() {
-  const { data: list, error } = usePolled<UserList>("v1/users");
+  const { data: list, error } = useUsers();
   if (error !== null) return <ErrorNotice error={error} />;
   if (list === undefined) return <Empty>Waiting for the list of users…</Empty>;
   const { nodesWithFile, users } = list;
@@ -34,8 +48,33 @@ function UsersCard() {
       {users.length + nodesWithFile.length === 0 && (
         <Notice tone="warn">The cluster has no users, so every client has all permissions.</Notice>
       )}
-      {users.length > 0 && <UsersTable users={users} />}
+      {users.length > ROWS_MAX ? (
+        <ManyUsers users={users} />
+      ) : (
+        users.length > 0 && <UsersTable users={users} />
+      )}
     </Card>
+  );
+}
+
+function ManyUsers({ users }: Pick<UserList, "users">) {
+  const [text, setText] = useState("");
+  const found = users.filter(
+    ({ name, grants }) => name.includes(text) || grants?.some((grant) => grant.includes(text)),
+  );
+  return (
+    <div class="stack">
+      <SearchField
+        label="Search users and grants"
+        placeholder="Search users"
+        value={text}
+        onValue={setText}
+      />
+      <UsersTable users={found.slice(0, ROWS_MAX)} />
+      <p class="soft small" role="status">
+        {Math.min(found.length, ROWS_MAX)} of {found.length.toLocaleString("en")} shown
+      </p>
+    </div>
   );
 }
 
@@ -51,11 +90,11 @@ function UsersTable({ users }: Pick<UserList, "users">) {
           </tr>
         </thead>
         <tbody>
-          {users.map(({ name, role, buckets, proof, requestsPerSecond }) => (
+          {users.map(({ name, role, grants, proof, requestsPerSecond }) => (
             <tr key={name}>
               <td>{name}</td>
               <td>{role}</td>
-              <td>{buckets === null ? "all" : buckets.join(", ") || "none"}</td>
+              <td>{grantsText(grants)}</td>
               <td>{proof}</td>
               <td>{requestsPerSecond ?? "unlimited"}</td>
             </tr>

@@ -25,7 +25,7 @@ export interface Nodes {
   /** The node that served the request. */
   readonly node: string;
   /** Absent if the node has no users. */
-  readonly user?: Pick<User, "name" | "role" | "requestsPerSecond">;
+  readonly user?: Pick<User, "name" | "role" | "grants" | "requestsPerSecond">;
   readonly nodes: readonly NodeReport[];
   /** Null unless `kv dev` runs these nodes. */
   readonly dev: readonly DevNodeView[] | null;

@@ -7,6 +7,7 @@ import { LatestRows } from "../../../../src/cli/backup/latest-rows.ts";
 import type { TransactionVerdict } from "../../../../src/cli/backup/manifest.ts";
 import { openSink } from "../../../../src/cli/rows/sink.ts";
 import type { ChangedValue } from "../../../../src/client/client.ts";
+import { OPEN_ACCESS } from "../../../../src/node/http/access/request-access.ts";
 import { PausedReads } from "../../../../src/node/http/routes/paused-reads.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
@@ -105,7 +106,7 @@ export function modulesOf(cluster: VirtualCluster, pause?: WritePause["pause"]) 
       usedKeys: (cursor) => node.writePause.usedKeys(cursor),
     };
     const view = { writePause, clockOffsetMaxMs: 500 };
-    const reads = new PausedReads({}, { operations: node.operations, view });
+    const reads = new PausedReads({}, { access: OPEN_ACCESS, operations: node.operations, view });
     const end = await run(() => read(reads));
     const changes = new Map<string, ChangedValue[]>(
       reads.changes.map(({ bucket }) => [bucket, []]),

@@ -42,13 +42,26 @@ test("a removal that was sent before its bucket was granted is refused", () => {
   expect(changedConfig(replaced(granted, 1, 1), remove).buckets.has(name)).toBe(false);
 });
 
-test("a configuration with 1,000 users has under 150 kB, and more are refused", () => {
-  const config = replaced(finalAt("0.9.0"), 0, 1_000);
+test("a cluster stores 10,000 users in 8 MiB, and the error names those limits", () => {
+  const config = replaced(finalAt("0.13.0"), 0, 10_000);
   const text = clusterConfigText(config);
-  expect(text.length).toBeLessThan(150_000);
-  expect(parseClusterConfig(JSON.parse(text), config.layout)?.access).toEqual(config.access);
-  checkStorable(usersOf(1_000), "any");
-  const manyBuckets = Array.from({ length: 100 }, (_, at) => `bucket-${at}`);
-  for (const users of [usersOf(1_001), usersOf(500, manyBuckets)])
-    expect(() => checkStorable(users, "any")).toThrow("at most 1000 users");
+  expect(text.length).toBeLessThan(1_500_000);
+  expect(parseClusterConfig(JSON.parse(text), config.layout)?.access?.users.size).toBe(10_000);
+  checkStorable(usersOf(10_000), "any");
+  const manyBuckets = Array.from({ length: 1_000 }, (_, at) => `${at}`.padStart(60, "b"));
+  for (const users of [usersOf(10_001), usersOf(140, manyBuckets)])
+    expect(() => checkStorable(users, "any")).toThrow("at most 10000 users in 8388608 bytes");
+});
+
+test("what 0.12.0 could not read or change waits for the finalisation", () => {
+  const granted = parseUsersJson({ acme: { grants: ["write:carts/acme/"] } });
+  for (const users of [granted, usersOf(1_001)]) {
+    const change = { kind: "users", revision: 0, users } as const;
+    expect(() => changedConfig(finalAt("0.12.0"), change)).toThrow("upgrade to 0.13.0 is final");
+    const config = changedConfig(finalAt("0.13.0"), change);
+    expect(
+      parseClusterConfig(JSON.parse(clusterConfigText(config)), config.layout)?.access,
+    ).toEqual(config.access);
+  }
+  expect(replaced(finalAt("0.12.0"), 0, 1_000).access?.users.size).toBe(1_000);
 });

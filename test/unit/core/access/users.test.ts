@@ -1,16 +1,9 @@
 import { describe, expect, test } from "vitest";
-import { hasCode } from "../../../../src/core/errors.ts";
-import type { BucketName } from "../../../../src/core/ids.ts";
 import {
-  ANYBODY,
-  checkAllowed,
   usersFingerprint,
   parseUsers,
   repeatWarnings,
-  ROLES,
   usersText,
-  type Role,
-  type User,
 } from "../../../../src/core/access/users.ts";
 
 const HASH = "0f".repeat(32);
@@ -18,21 +11,13 @@ const HASH = "0f".repeat(32);
 /** The contents of a users file. */
 const usersFile = (users: unknown): string => JSON.stringify({ users });
 
-function allowed(user: User, role: Role, bucket?: string): boolean {
-  try {
-    checkAllowed(user, role, bucket as BucketName | undefined);
-    return true;
-  } catch (error) {
-    if (!hasCode(error, "forbidden")) throw error;
-    return false;
-  }
-}
-
 describe("the users file", () => {
   const entries = {
     shop: { role: "writer", buckets: ["carts"], tokenSha256: HASH },
     "Ada Lovelace": { role: "operator" },
     prometheus: { role: "reader", buckets: [] },
+    everywhere: { role: "writer" },
+    acme: { grants: ["read:config", "write:carts/acme/ü:*/"] },
   };
 
   test("round-trips through parsing and serialisation", () => {
@@ -41,6 +26,17 @@ describe("the users file", () => {
     expect(parseUsers(usersText(users))).toEqual(users);
     expect(parseUsers(`\uFEFF${usersText(users)}`), "with a byte order mark").toEqual(users);
     expect(JSON.parse(usersText(users))).toEqual({ users: entries });
+  });
+
+  test("has the form of earlier releases wherever that says the same", () => {
+    const written = (grants: readonly string[]): unknown =>
+      JSON.parse(usersText(parseUsers(usersFile({ a: { grants } }))));
+    expect(written(["read:x", "read:y", "read:x"])).toEqual({
+      users: { a: { role: "reader", buckets: ["x", "y"] } },
+    });
+    expect(written([])).toEqual({ users: { a: { role: "writer", buckets: [] } } });
+    for (const grants of [["read:x", "write:y"], ["write:x/p/"]])
+      expect(written(grants)).toEqual({ users: { a: { grants } } });
   });
 
   test("has a fingerprint that ignores order but changes with the users or the secret", () => {
@@ -74,6 +70,19 @@ describe("the users file", () => {
       "'' is not a user name: use 1 to 64 printable ASCII characters",
     ],
     [usersFile({ a: "reader" }), "'a' is not a JSON object"],
+    [usersFile({ a: { role: "writer", grants: ["read:b/p/"] } }), "replace role and buckets"],
+    [usersFile({ a: { grants: null } }), "the grants of 'a' must be a list"],
+    [usersFile({ a: { grants: [["read:b"]] } }), "it must be a string"],
+    [usersFile({ a: { grants: ["carts/acme/"] } }), "use read:BUCKET or write:BUCKET"],
+    [usersFile({ a: { grants: ["read:*"] } }), "'*' is not a bucket name"],
+    [usersFile({ a: { grants: ["read:b/"] } }), "its prefix is empty"],
+    [usersFile({ a: { grants: ["read:b/p/\r"] } }), "has a control character"],
+    [usersFile({ a: { grants: ["read:b/\ud800"] } }), "is not Unicode"],
+    [usersFile({ a: { grants: [`read:b/${"ü".repeat(513)}`] } }), "1024 bytes"],
+    [
+      usersFile({ a: { grants: Array.from({ length: 257 }, (_, at) => `read:b/${at}/`) } }),
+      "at most 256 grants, but 'a' has 257",
+    ],
     [usersFile({ a: {} }), "the role of 'a' must be one of reader, writer, operator"],
     [usersFile({ a: { role: "root" } }), "the role of 'a' must be one of reader, writer, operator"],
     [
@@ -103,30 +112,8 @@ describe("the users file", () => {
       }),
       "'a' and 'b' have the same token",
     ],
-  ])("%s is refused: %s", (content, message) => {
+  ])("file %# is refused: $1", (content, message) => {
     expect(() => parseUsers(content)).toThrow(message);
-  });
-});
-
-describe("authorisation", () => {
-  const users = ROLES.map((role) => ({ ...ANYBODY, name: role, role }));
-
-  test("a role has the permissions of every lower role", () => {
-    const table = users.map((user) => ROLES.map((role) => allowed(user, role, "carts")));
-    // Rows are the user's role and columns the required role: reader, writer, operator.
-    expect(table).toEqual([
-      [true, false, false],
-      [true, true, false],
-      [true, true, true],
-    ]);
-  });
-
-  test("a user limited to some buckets is denied others, but may make requests without a bucket", () => {
-    const buckets = new Set(["carts" as BucketName]);
-    const writer: User = { ...ANYBODY, role: "writer", buckets };
-    expect(allowed(writer, "writer", "carts")).toBe(true);
-    expect(allowed(writer, "reader", "orders")).toBe(false);
-    expect(allowed(writer, "reader")).toBe(true);
   });
 });
 

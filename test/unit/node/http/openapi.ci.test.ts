@@ -5,6 +5,7 @@ import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { hashOfToken } from "../../../../src/client/user-admin.ts";
 import { PROPERTIES } from "../../../../src/core/buckets/bucket-properties.ts";
 import { base64url, utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { ERRORS, isErrorCode, KvError } from "../../../../src/core/errors.ts";
@@ -77,6 +78,7 @@ function callOperation(
     .replace("{code}", code)
     .replace("{id}", id)
     .replace("{node}", id)
+    .replace("{name}", "acme")
     .replace("{release}", release);
   const body = bodyOf(operation);
   return send({
@@ -106,13 +108,15 @@ function bodyOf({ method, path }: Operation): string | undefined {
   if (path === "/v1/dev-network") return '{"action": "heal"}';
   if (path === "/v1/plan/limit") return method === "PUT" ? '{"bytesPerSecond": null}' : undefined;
   if (path === "/v1/users" && method === "PUT") {
-    const tokenSha256 = "0".repeat(64);
+    const tokenSha256 = hashOfToken("t");
     return JSON.stringify({
       revision: 0,
       enable: true,
       users: { ada: { role: "operator", tokenSha256 } },
     });
   }
+  if (path === "/v1/user/{name}" && method === "PUT")
+    return '{"revision": 1, "user": {"grants": ["write:carts/acme/"]}}';
   if (path === "/v1/plan") return method === "POST" ? '{"leave": ["n1"]}' : undefined;
   if (path.includes("{node}")) return '{"action": "resume"}';
   if (path === "/v1/pause/changes") return '{"since": {}}';
@@ -640,14 +644,29 @@ describe("a real node", () => {
   });
 
   test("lists, exports and replaces users", async () => {
-    for (const id of ["listUsers", "headUsers", "exportUsers", "headUsersExport"])
+    for (const id of [
+      "listUsers",
+      "headUsers",
+      "exportUsers",
+      "headUsersExport",
+      "exportUser",
+      "headUser",
+    ])
       await expectResponse(operationById(id), 200);
     const replace = operationById("replaceUsers");
     expect((await expectResponse(replace, 409)).body).toContain("give the nodes a secret");
     await expectResponse(replace, 400, { body: '{"users": {}}' });
-    await expectResponse(replace, 413, { body: " ".repeat(2 ** 20 + 1) });
+    await expectResponse(replace, 413, { headers: { "content-length": 2 ** 24 + 1 }, body: "" });
     await using on = await realNode({ secret: "s3cret", peerReconnectDelayMs: "5" });
+    const headers = { authorization: "Bearer t" };
     await expectResponse(replace, 200, { on });
+    const one = operationById("replaceUser");
+    expect((await expectResponse(one, 409)).body).toContain("stores no users");
+    await expectResponse(one, 400, { body: '{"revision": 1}' });
+    await expectResponse(one, 413, { body: " ".repeat(2 ** 20 + 1) });
+    await expectResponse(one, 200, { on, headers });
+    for (const id of ["listUsers", "exportUsers", "exportUser"])
+      await expectResponse(operationById(id), 200, { on, headers });
   });
 
   test("kills, pauses, resumes and starts nodes of kv dev", async () => {

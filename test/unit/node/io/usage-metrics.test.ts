@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { ANYBODY } from "../../../../src/core/access/users.ts";
+import { ANYBODY, rightsOfRole } from "../../../../src/core/access/users.ts";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { showMirrorMetrics } from "../../../../src/node/io/mirror-metrics.ts";
 import { systemTelemetry } from "../../../../src/node/io/telemetry.ts";
@@ -33,11 +33,7 @@ test("usage metrics have a series for each of the 100 largest existing buckets, 
 test("mirror metrics include only the known values of existing mirrors that the user may see", async () => {
   const telemetry = systemTelemetry({ level: "silent", base: {} });
   const series = async (...buckets: string[]): Promise<readonly string[]> => {
-    const user = {
-      ...ANYBODY,
-      role: "reader",
-      buckets: new Set(buckets.map(parseBucketName)),
-    } as const;
+    const user = { ...ANYBODY, ...rightsOfRole("reader", buckets.map(parseBucketName)) };
     return metricsVisibleTo(user, (await telemetry.scrape()).body).match(/^kv_mirror_.*/gm) ?? [];
   };
   // `mirrorStatusOf()` is a healthy mirror of the bucket "shop", with the values expected below.

@@ -11,7 +11,7 @@ import { type KeysPlace, linkOf } from "../names/place.ts";
 import { KeyView } from "../key/key-view.tsx";
 import { NewKey } from "../write/new-key.tsx";
 import { ReadOnlyMark } from "../../node/read-only-mark.tsx";
-import { canWrite } from "../../node/user.ts";
+import { canWriteIn } from "../../node/user.ts";
 import { Found } from "./found.tsx";
 import { foldersOf, separatorOf, SEPARATORS, type Separator } from "./separator.ts";
 import type { Page } from "./listing.ts";
@@ -53,7 +53,7 @@ export function Browser({ bucket, place }: BrowserProps) {
         />
         <div class="row actions">
           <ReadOnlyMark bucket={bucket.name} />
-          {canWrite(bucket.name) && (
+          {canWriteIn(bucket.name, folder) && (
             <a class="button" href={linkToPane(name, undefined, "new")}>
               New key
             </a>
@@ -109,7 +109,7 @@ function Crumbs({ bucket, place: { folder, separator } }: ListProps) {
 function Pane({ bucket, place: { key, pane, folder } }: BrowserProps) {
   if (pane === "changes") return <Changes key={folder} bucket={bucket} prefix={key ?? folder} />;
   // A draft stays open if the user loses the role while typing.
-  if (pane === "new" && (canWrite(bucket.name) || hasUnsaved()))
+  if (pane === "new" && (canWriteIn(bucket.name, folder) || hasUnsaved()))
     return <NewKey key={folder} bucket={bucket} folder={folder} />;
   if (key === undefined) return <AboutBucket bucket={bucket} />;
   return <KeyView key={key} bucket={bucket} keyName={key} pane={pane} />;

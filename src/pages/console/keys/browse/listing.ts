@@ -1,6 +1,13 @@
 import type { KeyMetadata } from "../../../../client/calls/list-page.ts";
+import { Refusal } from "../../../parts/errors.ts";
 import { requestJson } from "../../../parts/request.ts";
-import { byteTextOf, percentOf, type ByteText, type NamedKey } from "../names/byte-text.ts";
+import {
+  byteText,
+  byteTextOf,
+  percentOf,
+  type ByteText,
+  type NamedKey,
+} from "../names/byte-text.ts";
 import { labelOf } from "../names/label.ts";
 import { REQUEST_TIMEOUT_MS } from "../timeout.ts";
 import { separatorOf, type Separator } from "./separator.ts";
@@ -37,6 +44,8 @@ export interface Page {
   readonly scanned: number;
   /** undefined on the last page. */
   readonly next: Start | undefined;
+  /** The user may not list this prefix, so the rows are only the folders that lead to its grants. */
+  readonly isAboveGrants?: true;
 }
 
 interface ListResponse {
@@ -45,7 +54,32 @@ interface ListResponse {
   readonly cursor: string | null;
 }
 
-export function readPage(listing: Listing, start: Start, signal: AbortSignal): Promise<Page> {
+export async function readPage(listing: Listing, start: Start, signal: AbortSignal): Promise<Page> {
+  try {
+    return await listPage(listing, start, signal);
+  } catch (error) {
+    const prefixes = error instanceof Refusal ? error.problem["prefixes"] : undefined;
+    const rows = Array.isArray(prefixes) ? foldersToGrants(listing, prefixes.map(String)) : [];
+    if (rows.length === 0) throw error;
+    return { rows, scanned: rows.length, next: undefined, isAboveGrants: true };
+  }
+}
+
+/** The next step towards each granted prefix below the listing's. */
+function foldersToGrants(listing: Listing, prefixes: readonly string[]): readonly Row[] {
+  if (listing.kind === "containing") return [];
+  const { prefix } = listing;
+  const below = prefixes.map(byteText).filter((granted) => granted.startsWith(prefix));
+  const chosen = listing.kind === "folder" ? listing.separator : undefined;
+  const separator = chosen ?? separatorOf(prefix, below);
+  const folders = below.map((granted) => {
+    const end = granted.indexOf(separator, prefix.length);
+    return end < 0 ? granted : granted.slice(0, end + 1);
+  });
+  return [...new Set(folders)].toSorted().map((name) => ({ name, metadata: undefined }));
+}
+
+function listPage(listing: Listing, start: Start, signal: AbortSignal): Promise<Page> {
   switch (listing.kind) {
     case "keys":
       return requestPage(listing, start, signal);

@@ -69,6 +69,8 @@ function countText({ pages, rowCount, rowsBefore, isBusy, hasMore, error }: List
   if (isBusy) return "Loading…";
   const scanned = pages.reduce((count, page) => count + page.scanned, 0);
   if (scanned === 0) return "";
+  if (pages[0]?.isAboveGrants === true)
+    return "Only the folders that lead to your grants are shown";
   const first = rowsBefore === 0 ? "" : `${(rowsBefore + 1).toLocaleString("en")} to `;
   const read = scanned === rowCount ? "" : `, ${scanned.toLocaleString("en")} scanned`;
   const state = error !== null ? "may be out of date" : hasMore ? "more available" : "end of list";

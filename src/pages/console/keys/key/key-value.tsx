@@ -67,7 +67,7 @@ function NoValue(props: AboutValue & { readonly absent: Absent }) {
         <strong>This key has no value.</strong> {absenceText(absent)}
       </Notice>
       {action === undefined ? (
-        canWrite(bucket.name) && (
+        canWrite(bucket.name, keyName) && (
           <div>
             <button type="button" onClick={() => onAction("replace")}>
               Set value

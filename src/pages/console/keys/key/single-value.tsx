@@ -34,7 +34,7 @@ export function SingleValue(props: AboutValue & { readonly found: Found }) {
       {action !== "edit" && action !== "replace" && (
         <>
           <Actions
-            isWritable={canWrite(bucket.name)}
+            isWritable={canWrite(bucket.name, keyName)}
             canEdit={lines !== undefined}
             isCounter={bucket.mode === "strong" && counterOf(found) !== undefined}
             onAction={onAction}

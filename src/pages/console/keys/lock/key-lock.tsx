@@ -33,7 +33,7 @@ export function KeyLock({ address }: { readonly address: KeyAddress }) {
           <strong>Nobody holds this lock.</strong> As an election, it has no leader.
         </Notice>
       )}
-      {canWrite(address.bucket) && (
+      {canWrite(address.bucket, address.key) && (
         <div>
           <button
             type="button"

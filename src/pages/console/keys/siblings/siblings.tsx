@@ -32,14 +32,14 @@ export function Siblings(props: AboutValue & { readonly conflict: Conflict }) {
         <p>
           <strong>This key has {siblings.length} siblings.</strong> Clients wrote them concurrently,
           without seeing each other’s writes.
-          {canWrite(bucket.name) &&
+          {canWrite(bucket.name, keyName) &&
             " Keep one or merge them. Either action replaces only the siblings shown here."}
         </p>
       </Notice>
       <WriteProblem writing={writing} onRetry={() => write(writing.input?.content)} />
       {action !== "merge" ? (
         <>
-          {canWrite(bucket.name) && (
+          {canWrite(bucket.name, keyName) && (
             <fieldset class="row plain" disabled={writing.isPending}>
               {canMerge && (
                 <button type="button" class="primary" onClick={() => onAction("merge")}>
@@ -80,7 +80,7 @@ export function Siblings(props: AboutValue & { readonly conflict: Conflict }) {
             lines={found[index]?.text === undefined ? undefined : lines[index]}
             isBusy={writing.isPending}
             onKeep={
-              action === "merge" || !canWrite(bucket.name)
+              action === "merge" || !canWrite(bucket.name, keyName)
                 ? undefined
                 : () => write(contentOf(sibling))
             }

@@ -136,7 +136,7 @@ test.each([0o600, 0o664])(
   "`kv user add` preserves the permissions of the users file: mode %o",
   async (mode) => {
     await chmod(file, mode);
-    await addUser("ada", "--role", "reader");
+    await addUser("ada", "--role", "reader", "--all-buckets");
     expect((await stat(file)).mode & 0o777).toBe(mode);
   },
 );
@@ -206,7 +206,7 @@ describe("a node with a users file", () => {
   });
 
   test("lets a writer see the repair status, but only an operator start a repair", async () => {
-    const writer = await addUser("w", "--role", "writer");
+    const writer = await addUser("w", "--role", "writer", "--all-buckets");
     expect(await statusFor(writer, "GET /v1/repair")).toBe(200);
     expect(await statusFor(writer, "POST /v1/repair")).toBe(403);
     expect(await statusFor(writer, "GET /v1/compaction")).toBe(403);
@@ -219,7 +219,7 @@ describe("a node with a users file", () => {
   });
 
   test("denies administration to a writer, and allows an operator everything", async () => {
-    expect(await deniedRequests(await addUser("w", "--role", "writer"))).toEqual([
+    expect(await deniedRequests(await addUser("w", "--role", "writer", "--all-buckets"))).toEqual([
       "GET /v1/kv/carts/k?explain",
       "PUT /v1/buckets/carts",
       "DELETE /v1/buckets/carts",
@@ -269,7 +269,7 @@ describe("a node with a users file", () => {
     "takes a token as the Basic password, and its own user's role, with the user name '%s'",
     async (name) => {
       await addUser("o", "--role", "operator");
-      const token = await addUser("r", "--role", "reader");
+      const token = await addUser("r", "--role", "reader", "--all-buckets");
       const headers = { authorization: `Basic ${btoa(`${name}:${token}`)}` };
       expect((await fetchFrom(api, "/metrics", { headers })).status).toBe(200);
       const write = await fetchFrom(api, "/v1/kv/default/k", { method: "PUT", headers });
@@ -368,7 +368,14 @@ test.for([
 ] as const)(
   "the rate limit exempts lease renewals and releases, but not other writes (%s k%s with If-Match, limited: %s)",
   async ([method, query, isLimited]) => {
-    const token = await addUser("holder", "--role", "writer", "--requests-per-second", "1");
+    const token = await addUser(
+      "holder",
+      "--role",
+      "writer",
+      "--all-buckets",
+      "--requests-per-second",
+      "1",
+    );
     const authorization = `Bearer ${token}`;
     // At one request per second, this batch exhausts the limit for minutes.
     const operations = Array.from({ length: 256 }, () => ({
@@ -392,7 +399,14 @@ test.for([
 ] as const)(
   "a flood of other conditional writes leaves room for %s",
   async ([, method, query, type, floodMethod]) => {
-    const token = await addUser("holder", "--role", "writer", "--requests-per-second", "1");
+    const token = await addUser(
+      "holder",
+      "--role",
+      "writer",
+      "--all-buckets",
+      "--requests-per-second",
+      "1",
+    );
     const headers = { authorization: `Bearer ${token}`, "if-match": '"a"' };
     const flooded = `/v1/kv/default/old${floodMethod === "PUT" ? "?ttl=10" : ""}`;
     while ((await fetchFrom(api, flooded, { method: floodMethod, headers })).status !== 429);
@@ -409,7 +423,14 @@ test("the records that a listing scans delay the user's listings, but no other r
   const list = (): Promise<ListResult> =>
     new Promise((resolve) => listings.push(() => resolve({ ...page, work: 50_000 })));
   api = await startApi({ users, operations: { list } });
-  const token = await addUser("consumer", "--role", "reader", "--requests-per-second", "20");
+  const token = await addUser(
+    "consumer",
+    "--role",
+    "reader",
+    "--all-buckets",
+    "--requests-per-second",
+    "20",
+  );
   const poll = () =>
     fetchFrom(api, "/v1/kv/default/?prefix=", { headers: { authorization: `Bearer ${token}` } });
   const responses = Array.from({ length: 10 }, poll);
@@ -423,8 +444,15 @@ test("the records that a listing scans delay the user's listings, but no other r
 });
 
 test("each operation of a batch counts towards the user's rate limit, which blocks only that user's data requests", async () => {
-  const other = await addUser("other", "--role", "writer");
-  const shop = await addUser("shop", "--role", "writer", "--requests-per-second", "1");
+  const other = await addUser("other", "--role", "writer", "--all-buckets");
+  const shop = await addUser(
+    "shop",
+    "--role",
+    "writer",
+    "--all-buckets",
+    "--requests-per-second",
+    "1",
+  );
   const send = (token: string, path: string, operations?: readonly object[]) =>
     fetchFrom(api, path, {
       headers: { authorization: `Bearer ${token}` },
@@ -462,15 +490,15 @@ test("each operation of a batch counts towards the user's rate limit, which bloc
   );
 });
 
-test("status reports, including those of peers, list only the mirrors of the user's buckets", async () => {
+test("status reports, including those of peers, list only the mirrors of the buckets that the user may read in full", async () => {
   const mirrors = ["carts", "orders"].map((bucket) => mirrorStatusOf({ bucket }));
   const peer = { node: parseNodeId("n2"), report: utf8(JSON.stringify({ status: { mirrors } })) };
   await api.drain();
   api = await startApi({ users, view: { mirrors, reports: async () => [peer] } });
-  const token = await addUser("shop", "--role", "reader", "--buckets", "carts");
+  const token = await addUser("shop", "--grant", "read:carts", "--grant", "read:orders/shop/");
   const bucketsIn = async (path: string): Promise<readonly string[] | null> => {
     const response = await fetchFrom(api, path, { headers: { authorization: `Bearer ${token}` } });
-    return (await response.text()).match(/carts|orders/g);
+    return (await response.text()).match(/(?<="bucket": ?")\w+/g);
   };
   expect(await bucketsIn("/v1/cluster")).toEqual(["carts"]);
   // Once in this node's report, and once in n2's.

@@ -234,14 +234,14 @@ describe("GET /v1/changes/{bucket} as text/event-stream", () => {
 
   test("stops sending changes to a user who has lost access", async () => {
     const user = { name: "ada", role: "reader", tokenSha256: undefined } as const;
-    let buckets = new Set(["b"]);
+    let grants = ["read:b"];
     const users = {
       // Pretends that the users file has changed, so that the user is looked up again.
       isCurrent: () => false,
-      userOf: () => ({ ...user, buckets }),
+      userOf: () => ({ ...user, grants }),
     } as unknown as KnownUsers;
     const changes = ({ since }: ChangesRequest): Promise<ChangesResult> => {
-      if (since !== undefined) buckets = new Set(["other"]);
+      if (since !== undefined) grants = ["read:other"];
       return Promise.resolve(page("c1", change(since === undefined ? "before" : "after")));
     };
     api = await startApi({ users, operations: { changes } });

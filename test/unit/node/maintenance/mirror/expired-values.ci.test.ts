@@ -6,7 +6,7 @@ import { TwoSites } from "../../../../support/virtual/two-sites.ts";
 import { valuesAt } from "./support.ts";
 
 function reader(name: string): User {
-  return { name, role: "reader", buckets: undefined, tokenSha256: undefined };
+  return { name, role: "reader", grants: undefined, tokenSha256: undefined };
 }
 
 /** Site a has an expired value. Each site is a reader at the other, under its own name. */
