@@ -2,9 +2,10 @@
 import { transformSync } from "esbuild";
 import { expect, test } from "vitest";
 import { editedModules } from "../../../support/mutants/edited-modules.ts";
+import { GRANT_MUTANTS } from "../../../support/mutants/grants.ts";
 import { MUTANTS } from "../../../support/mutants/table.ts";
 
-test.each([...MUTANTS.keys()])(
+test.each([...MUTANTS.keys(), ...GRANT_MUTANTS.keys()])(
   "the patch for the deliberate bug '%s' still applies to the sources, and leaves valid code",
   (mutant) => {
     const edited = editedModules(mutant);

@@ -1,0 +1,4 @@
+import { GRANT_MUTANTS } from "../../../support/mutants/grants.ts";
+import { testIsolation } from "./isolation.suite.ts";
+
+testIsolation({ cases: 60, mutants: [...GRANT_MUTANTS.keys()] });
