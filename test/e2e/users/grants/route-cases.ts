@@ -226,7 +226,13 @@ async function readAtomically(tenant: Tenant, { method, path }: Call): Promise<v
 async function list(tenant: Tenant, call: Call): Promise<void> {
   const { mode, request } = filled(tenant, call);
   const range = tenant.pickRange(mode);
-  const kind = tenant.pick([{}, { values: "" }, { metadata: "" }, { delimiter: "/" }, { count: "" }]);
+  const kind = tenant.pick([
+    {},
+    { values: "" },
+    { metadata: "" },
+    { delimiter: "/" },
+    { count: "" },
+  ]);
   const parameters = {
     ...range,
     ...kind,

@@ -23,7 +23,9 @@ const bucket = "carts";
 
 const cluster = await startCluster({ nodes: 1, nodeOptions: { drainNoticeMs: "0" } });
 const n1 = cluster.node("n1");
-const ada = await printed(kv(["user", "add", "ada", "--role", "operator", "--enable", "-e", n1.url]));
+const ada = await printed(
+  kv(["user", "add", "ada", "--role", "operator", "--enable", "-e", n1.url]),
+);
 const clients: KvClient[] = [];
 const operator = clientOf(ada);
 const { admin } = operator;
@@ -255,7 +257,8 @@ test.for(["a node", "nginx"])(
     await promisify(store.clear.bind(store))();
 
     await using _instance = await client.register(name, "instance", "10.0.0.1", { bucket });
-    for await (const instances of client.discover(name, { bucket })) if (instances.length > 0) break;
+    for await (const instances of client.discover(name, { bucket }))
+      if (instances.length > 0) break;
 
     using copy = client.liveCopy(bucket, { prefix: `${name}/` });
     await copy.ready;
