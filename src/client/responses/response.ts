@@ -139,6 +139,7 @@ function dataOf(problem: ReadonlyMap<string, unknown>): ErrorData {
   const acked = numberOf(problem.get("acked"));
   const retryAfterMs = numberOf(problem.get("retryAfterMs"));
   const siblings = textsOf(problem.get("siblings"));
+  const prefixes = textsOf(problem.get("prefixes"));
   const etag = textOf(problem.get("etag"));
   const earliest = textOf(problem.get("earliest"));
   const index = numberOf(problem.get("index"));
@@ -153,6 +154,7 @@ function dataOf(problem: ReadonlyMap<string, unknown>): ErrorData {
     ...(retryAfterMs !== undefined && { retryAfterMs }),
     ...(problem.get("deleted") === true && { deleted: true }),
     ...(siblings !== undefined && { siblings }),
+    ...(prefixes !== undefined && { prefixes }),
     ...(etag !== undefined && { etag }),
     ...(earliest !== undefined && { earliest }),
     ...(index !== undefined && { index }),

@@ -24,6 +24,8 @@ let tokens: Awaited<ReturnType<typeof usersFile>>;
 /** The operator, and the application whose deploy goes wrong. */
 let ada: KvClient;
 let shop: KvClient;
+/** The token of a user with a grant for one prefix. */
+let tenant: string;
 
 beforeAll(async () => {
   tokens = await usersFile(folder.path);
@@ -44,6 +46,7 @@ beforeAll(async () => {
   writeFileSync(tokenFile, tokens.ada);
   const env = { KV_ENDPOINTS: endpoints.join(), KV_TOKEN_FILE: tokenFile };
   await printed(kv(["bucket", "set", "config", "--history", "36h"], { env }));
+  tenant = (await ada.admin.addUser("acme", { grants: ["write:lww/acme/"] })).token ?? "";
   await cluster.node("n3").kill();
 });
 afterAll(async () => {
@@ -202,6 +205,14 @@ describe.each(MODES)("a rollback in mode %s", (bucket) => {
       expect(values.toSorted()).toEqual(isSibling ? ["new", "old"] : ["new"]);
     },
   );
+});
+
+test("a user with a prefix grant can roll back its own keys, and no others", async () => {
+  await printed(run("put acme/k old -b lww", tenant));
+  const to = `-b lww --to ${await moment()}`;
+  await printed(run("put acme/k bad -b lww", tenant));
+  expect(await run(`rollback --all ${to}`, tenant)).toMatchObject({ exitCode: 7 });
+  expect(await printed(run(`rollback --prefix acme/ ${to}`, tenant))).toContain("restored 1");
 });
 
 test("a rollback keeps a held lock, and does not bring back a released one", async () => {

@@ -1,14 +1,13 @@
 import type { Moment } from "../../../core/key-history/moment.ts";
 import type { HlcTimestamp } from "../../../core/hlc.ts";
-import type { BucketName } from "../../../core/ids.ts";
 import type {
   HistoryPage,
   HistoryPageRequest,
-  HistoryScope,
   SnapshotResult,
   VersionsResult,
 } from "../../../ports/history.ts";
 import { LIST_LIMIT_MAX } from "../../../ports/operations.ts";
+import type { ReadableScope } from "../access/granted.ts";
 import type { Exchange } from "../exchange.ts";
 import { countRefused } from "../overload/refusals.ts";
 import type { Parameters } from "../request/parameters.ts";
@@ -18,13 +17,8 @@ import { cursorText, positionOf, readAtVersion } from "./position.ts";
 /** As in a listing. */
 const RECORDS_PER_OPERATION = 100;
 
-export interface HistoryQuery extends Pick<
-  Parameters,
-  "cursor" | "limit" | "timeoutMs" | "values"
-> {
-  readonly bucket: BucketName;
-  readonly scope: HistoryScope;
-}
+type HistoryQuery = ReadableScope & Pick<Parameters, "cursor" | "limit" | "timeoutMs" | "values">;
+type PageRequest = HistoryPageRequest & ReadableScope;
 
 /** A page with the cursor that its client gets. */
 export interface Paged<Page> {
@@ -34,7 +28,7 @@ export interface Paged<Page> {
   readonly timestamp?: HlcTimestamp;
 }
 
-/** Reads one page of the history for a request that is already authorized. */
+/** Reads one page of the history. */
 export class HistoryReader {
   readonly #exchange: Exchange;
   readonly #query: HistoryQuery;
@@ -63,7 +57,7 @@ export class HistoryReader {
 
   async #atMoment<Page extends HistoryPage>(
     moment: Moment,
-    read: (request: HistoryPageRequest, at: HlcTimestamp) => Promise<Page>,
+    read: (request: PageRequest, at: HlcTimestamp) => Promise<Page>,
   ): Promise<Paged<Page>> {
     const { dates, operations } = this.#modules;
     const { timestamp, cursor } = positionOf(moment, this.#query.cursor, dates.nowMs());
@@ -82,7 +76,7 @@ export class HistoryReader {
 
   async #run<Page extends HistoryPage>(
     cursor: string | undefined,
-    read: (request: HistoryPageRequest) => Promise<Page>,
+    read: (request: PageRequest) => Promise<Page>,
   ): Promise<Page> {
     const exchange = this.#exchange;
     const { requestId, traceparent, span, user } = exchange;

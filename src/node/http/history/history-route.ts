@@ -5,6 +5,7 @@ import { parseBucketName, type BucketName } from "../../../core/ids.ts";
 import { etagOf } from "../../../core/version/etag.ts";
 import { leaseFlagOf } from "../../../core/version/strong/lease.ts";
 import type { HistoryScope, KeyVersion } from "../../../ports/history.ts";
+import { operatedBucket, readableScope } from "../access/granted.ts";
 import type { Exchange } from "../exchange.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkKvHeaders } from "../request/headers.ts";
@@ -38,15 +39,15 @@ async function listVersions(
   modules: RouteModules,
 ): Promise<void> {
   const { access, request } = exchange;
-  access.authorize({ role: "reader", bucket });
+  access.check({ role: "reader", bucket, isAnyKey: true });
   checkKvHeaders(request);
   rejectConditionalHeaders(request, "read");
   const parameters = parseQuery(query, "history");
-  const scope = scopeOf(parameters);
-  access.charge(1, scope.key === undefined ? "listing" : "general");
+  const granted = readableScope(access, bucket, scopeOf(parameters));
+  access.charge(1, granted.scope.key === undefined ? "listing" : "general");
   const since = parseMoment("since", parameters.since);
   const now = isoTime(modules.dates.nowMs());
-  const reader = new HistoryReader(exchange, { ...parameters, bucket, scope }, modules);
+  const reader = new HistoryReader(exchange, { ...parameters, ...granted }, modules);
   const { page, cursor, timestamp } = await reader.versions(since);
   const body = await listBody("versions", page.versions, (one) => versionJson(one, parameters), {
     cursor,
@@ -60,14 +61,14 @@ async function listVersions(
 
 async function purge(
   exchange: Exchange,
-  { bucket, query }: Target,
+  target: Target,
   { dates, operations, requestTimeoutMaxMs }: RouteModules,
 ): Promise<void> {
   const { access, request, requestId, traceparent, span, user } = exchange;
-  access.authorize({ role: "operator", bucket });
+  const bucket = operatedBucket(access, target.bucket);
   checkKvHeaders(request);
   rejectConditionalHeaders(request, "write");
-  const parameters = parseQuery(query, "purge");
+  const parameters = parseQuery(target.query, "purge");
   const { all = false, prefix, timeoutMs } = parameters;
   const scope = scopeOf(all ? { ...parameters, prefix: prefix ?? new Uint8Array() } : parameters);
   // An empty prefix mostly comes from an empty variable, and a purge cannot be undone.

@@ -5,6 +5,7 @@ import { msOfTimestamp, NO_TIMESTAMP } from "../../../core/hlc.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import type { KeySnapshot } from "../../../ports/history.ts";
 import type { ListResult, QuorumFacts, ReadResult } from "../../../ports/operations.ts";
+import { readableScope, type ReadableKey } from "../access/granted.ts";
 import type { Exchange } from "../exchange.ts";
 import { sessionOf } from "../request/headers.ts";
 import { parseQuery } from "../request/parameters.ts";
@@ -18,7 +19,7 @@ import { HistoryReader } from "./history-reader.ts";
 /** @throws KvError `key-not-found`, or as `HistoryOperations.snapshot` */
 export async function readAt(
   exchange: Exchange,
-  { bucket, key, query, at }: KeyTarget & { readonly at: Moment },
+  { bucket, key, query, at }: KeyTarget & ReadableKey & { readonly at: Moment },
   modules: RouteModules,
 ): Promise<ReadResult> {
   rejectSession(exchange);
@@ -43,7 +44,8 @@ export async function listAt(
 ): Promise<ListResult> {
   rejectSession(exchange);
   const parameters = parseQuery(query, "pastList");
-  const request = { ...parameters, bucket, scope: { prefix: parameters.prefix ?? EMPTY_BYTES } };
+  const { prefix = EMPTY_BYTES } = parameters;
+  const request = { ...parameters, ...readableScope(exchange.access, bucket, { prefix }) };
   const { page, cursor } = await new HistoryReader(exchange, request, modules).snapshot(at);
   const { keys, quorum } = page;
   return {

@@ -2,10 +2,11 @@
 import { transformSync } from "esbuild";
 import { expect, test } from "vitest";
 import { editedModules } from "../../../support/mutants/edited-modules.ts";
+import { GRANT_MUTANTS } from "../../../support/mutants/grants.ts";
 import { KEY_HISTORY_MUTANTS } from "../../../support/mutants/key-history.ts";
 import { MUTANTS } from "../../../support/mutants/table.ts";
 
-test.each([...MUTANTS.keys(), ...KEY_HISTORY_MUTANTS.keys()])(
+test.each([...MUTANTS.keys(), ...GRANT_MUTANTS.keys(), ...KEY_HISTORY_MUTANTS.keys()])(
   "the patch for the deliberate bug '%s' still applies to the sources, and leaves valid code",
   (mutant) => {
     const edited = editedModules(mutant);

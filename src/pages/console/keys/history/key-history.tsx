@@ -31,7 +31,7 @@ export function KeyHistory({ bucket, keyName }: { bucket: Bucket; keyName: ByteT
   const versions = data.pages.flatMap((page) => page.versions);
   const ends = { from: versions[1], to: versions[0], ...chosen };
   const isHeld = seen?.kind === "value" && seen.lease === true;
-  const mayRestore = seen !== undefined && !isHeld && canWrite(bucket.name);
+  const mayRestore = seen !== undefined && !isHeld && canWrite(bucket.name, keyName);
   const earliest = new Date(data.pages[0]?.earliest ?? 0).toLocaleString();
   return (
     <div class="stack history">
