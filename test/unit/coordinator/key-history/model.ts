@@ -26,7 +26,7 @@ const CLIENTS = 3;
 const TIMEOUT_MS = 400;
 /** Large enough to be stored apart from its record. */
 const PADDING = " ".repeat(17_000);
-const FAULTS = ["crash", "crash", "crash", "lossy", "lossy", "wipe", "wipe", "rebalance"] as const;
+const FAULTS = ["crash", "crash", "lossy", "lossy", "relay", "relay", "wipe", "rebalance"] as const;
 
 type Attempt = Pick<WriteRequest, "attempt" | "user" | "writeId">;
 
@@ -46,7 +46,7 @@ export async function runSeed(seed: number): Promise<RunCounts> {
     antiEntropyEveryMs: 2_000,
     forgetAfterMs: 3_000,
   };
-  const options = { requestTimeoutMs: TIMEOUT_MS, requestTimeoutMaxMs: TIMEOUT_MS, ...background };
+  const options = { hasHints: background !== false, requestTimeoutMs: TIMEOUT_MS, requestTimeoutMaxMs: TIMEOUT_MS, ...background };
   const run = new Run(await VirtualCluster.open({ seed, options, bucket: { mode } }), mode);
   await run.start();
   for (let round = 0; round < ROUNDS; round++) await run.round();
@@ -62,6 +62,8 @@ class Run {
   /** The text of each version that a read has returned, by {@link idOf}. */
   readonly #seen = new Map<string, string>();
   readonly #users = new Map<WriteId, string>();
+  /** The key and the ETag that a write has required. */
+  readonly #conditions = new Map<WriteId, string>();
   readonly #notApplied = new Set<WriteId>();
   /** Keys for which a write with an unknown outcome may yet change what was there, with the time of its end. */
   readonly #uncertain = new Map<string, number>();
@@ -90,6 +92,7 @@ class Run {
     if (fault === "crash") cluster.time.after(this.#below(20), () => victim.losePower());
     if (fault === "lossy")
       cluster.deliveryPolicy = () => (this.#below(8) === 0 ? [] : [1 + this.#below(30)]);
+    if (fault === "relay") await this.#relay();
     if (fault === "wipe") await this.#wipe(victim);
     if (fault === "rebalance") await this.#rebalance(victim);
     const operations = this.#pick([2, 5, 16]);
@@ -104,7 +107,39 @@ class Run {
     if (fault === "crash") await this.#restart(victim);
   }
 
+  /**
+   * Two members miss writes in turn, so that only the third has both a version and its successor. That one is then
+   * unreachable, or loses its disk.
+   */
+  async #relay(): Promise<void> {
+    const cluster = this.#cluster;
+    const first = this.#below(this.#members.length);
+    const [a, b, witness] = [0, 1, 2].map((i) => this.#members[(first + i) % this.#members.length]) as [VirtualNode, VirtualNode, VirtualNode];
+    const without = async (node: VirtualNode, work: () => Promise<unknown>): Promise<void> => {
+      cluster.silence([node]);
+      await work();
+      cluster.unsilence([node]);
+      await cluster.time.advance(TIMEOUT_MS);
+    };
+    const onEachKey = (work: (key: string) => Promise<unknown>) => () => cluster.run(Promise.all(KEYS.map(work)));
+    await without(a, onEachKey(async (key) => {
+      await this.#update(key, await this.#read(key));
+      await this.#update(key, await this.#read(key));
+      await this.#read(key);
+    }));
+    await without(b, onEachKey((key) => this.#update(key, undefined)));
+    if (this.#below(2) === 0) {
+      await this.#wipe(witness);
+      await cluster.untilInSync();
+    }
+    await without(this.#pick([b, witness]), async () => {
+      this.#checkVersions(await this.#persistently(() => versionsOf(this.#node(), "*")));
+    });
+  }
+
   async #wipe(node: VirtualNode): Promise<void> {
+    // A second lost disk needs an operator unless the first has its vote back.
+    await this.#cluster.time.runUntil(() => this.#members.every(({ resync }) => resync === undefined));
     node.kill();
     node.disk = new SimulatedDisk();
     await this.#restart(node);
@@ -170,16 +205,18 @@ class Run {
       ...(this.#mode === "strong" && version && { condition: { ifMatch: [etagOf(version)] } }),
     };
     const kind = this.#pick(["put", "put", "put", "put", "large", "ttl", "delete", "delete"]);
+    const ifMatch = basis.condition && `${key} ${basis.condition.ifMatch?.join()}`;
     const ttlSeconds = kind === "ttl" ? this.#pick([0.05, 1]) : undefined;
-    return this.#write([key], (node, attempt) =>
-      kind === "delete"
+    return this.#write([key], (node, attempt) => {
+      if (ifMatch !== undefined && attempt.writeId) this.#conditions.set(attempt.writeId, ifMatch);
+      return kind === "delete"
         ? node.delete(key, { ...basis, ...attempt })
         : node.put(key, `${attempt.writeId}${kind === "large" ? PADDING : ""}`, {
             ...basis,
             ...attempt,
             ttlSeconds,
-          }),
-    );
+          });
+    });
   }
 
   #increment(): Promise<void> {
@@ -300,6 +337,8 @@ class Run {
     for (const [id, text] of this.#seen)
       assert.equal(texts.get(id)?.trim(), text.trim(), `${id} was read, so it is in the history`);
     this.counts.seen = this.#seen.size;
+    const replaced = versions.flatMap(({ version }) => this.#conditions.get(version.writeId) ?? []);
+    assert.equal(new Set(replaced).size, replaced.length, "only one write replaces a strong version");
     for (const { key, user, valueBytes, version } of versions) {
       const { content, writeId } = version;
       assert.ok(this.#keys.includes(utf8Text(key) ?? ""), "only keys that were written are listed");

@@ -387,7 +387,7 @@ describe("corruption detection", () => {
     // The second column overwrites the first bytes of a valid tombstone. Undefined appends a byte instead.
     ["an unknown format is attributed to a newer release", [3, 1, 0], newer],
     ["an unknown mode is attributed to a newer release", [2, 200, 0], newer],
-    ["an unknown flag is attributed to a newer release", [2, 1, 16], newer],
+    ["an unknown flag is attributed to a newer release", [2, 1, 128], newer],
     ["a timestamp of 2^53 is malformed", [2, 1, 0, 0, 0x20, 0, 0, 0, 0, 0, 0], damaged],
     ["a tombstone with bytes after it is malformed", undefined, damaged],
   ])("with a valid checksum, %s", (_, head, verdict) => {
