@@ -22,6 +22,7 @@ export type {
   ListOptions,
   Merge,
   Merged,
+  Moment,
   PutOptions,
   QuorumChoice,
   RefundOptions,
@@ -78,9 +79,19 @@ export type {
   DeletePrefixProgress,
   DeletePrefixResult,
 } from "./prefix/delete-prefix.ts";
-export type { CountOptions } from "./prefix/scan.ts";
+export type { CountOptions } from "./prefix/count.ts";
 export type { FeedStatus } from "./updating/feed-status.ts";
 export type { ChangeEvent } from "./updating/subscribe.ts";
+
+// History
+export type {
+  HistoryOptions,
+  HistoryPage,
+  HistoryScope,
+  KeyVersion,
+  PurgeOptions,
+  ValueVersion,
+} from "./calls/history-calls.ts";
 
 // Transactions
 export type { CommitOptions, TransactionBuilder } from "./transactions/builder.ts";

@@ -4,9 +4,10 @@ import type { Key } from "../../../core/ids.ts";
 import { beginsWith, type KeySelection } from "../../../core/listing/key-range.ts";
 import type { ListedMetadata } from "../../../core/listing/listed-metadata.ts";
 import { KEY_OPERATIONS } from "../../../core/key-operations.ts";
-import { LIST_LIMIT_MAX, type ReadResult } from "../../../ports/operations.ts";
+import { LIST_LIMIT_MAX, type ListResult, type ReadResult } from "../../../ports/operations.ts";
 import { hasProxyHeader } from "../access/origin-guard.ts";
 import type { Exchange } from "../exchange.ts";
+import { listAt } from "../history/past-reads.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkKvHeaders, sessionOf } from "../request/headers.ts";
 import { parseQuery } from "../request/parameters.ts";
@@ -21,7 +22,7 @@ import type { RouteModules } from "./route.ts";
 /** Scanning this many records costs about as much as a request for one key. */
 const RECORDS_PER_OPERATION = 100;
 
-/** `GET /v1/kv/{bucket}/`: a page of the bucket's keys, optionally with values or metadata. */
+/** `GET /v1/kv/{bucket}/`: a page of the bucket's keys, optionally with values or metadata, or their number. */
 export async function handleList(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { diagnostics, operations, shedder } = modules;
   const { request, requestId, traceparent, span, user } = exchange;
@@ -32,7 +33,8 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
   checkKvHeaders(request);
   rejectConditionalHeaders(request, "read");
   const parameters = parseQuery(query, "list");
-  checkIsListing(request, query);
+  const onlyCursor = mayBeRead(query);
+  if (onlyCursor) checkIsOlderClient(request, query);
   const {
     cursor,
     delimiter,
@@ -40,15 +42,21 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
     limit = LIST_LIMIT_MAX,
     values: withValues,
     metadata: withMetadata,
+    count: countsOnly,
     r,
     timeoutMs,
   } = parameters;
   if (withValues && withMetadata) {
     throw new KvError("parameter-invalid", "metadata cannot be combined with values: choose one");
   }
+  if (parameters.at !== undefined) {
+    const past = await listAt(exchange, { bucket, query, at: parameters.at }, modules);
+    return respondWithPage(exchange, past);
+  }
   if (delimiter !== undefined && segment !== undefined) {
     throw invalid("delimiter cannot be combined with segment: a folder has keys in many segments");
   }
+  if (countsOnly) checkCount(parameters);
   const selection = selectionOf(parameters);
   const { prefix, start, end, reverse } = selection;
   diagnostics.hotKeys.countListing(bucket, selection);
@@ -73,6 +81,9 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
     session: sessionOf(request),
     withValues,
     withMetadata,
+    onlyCursor,
+    countsOnly,
+    hasLeft: () => exchange.hasClientClosed,
   };
   const page = await shedder.run(exchange, {
     kind: "list",
@@ -83,10 +94,16 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
   });
   // `work` is the number of records scanned. This charge never rejects, but delays the user's next listings.
   exchange.access.surcharge(Math.floor((page.work ?? 0) / RECORDS_PER_OPERATION));
+  await respondWithPage(exchange, page);
+}
+
+async function respondWithPage(exchange: Exchange, page: ListResult): Promise<void> {
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
   headers.push("KV-Quorum", quorumText(page.quorum));
   if (page.session !== undefined) headers.push("KV-Session", page.session);
-  const { keys, metadata, values } = page;
+  const { keys, count, metadata, values } = page;
+  if (count !== undefined)
+    return exchange.respond(200, headers, JSON.stringify({ count, cursor: page.cursor ?? null }));
   const tail = { folders: page.folders?.map(folderJson), cursor: page.cursor ?? null };
   const body =
     values === undefined
@@ -100,11 +117,15 @@ export async function handleList(exchange: Exchange, modules: RouteModules): Pro
  * that looks up a session id from a cookie must not get all session ids. So a listing needs a parameter that no read
  * takes.
  */
-function checkIsListing(request: Exchange["request"], query: string): void {
-  const names = [...new URLSearchParams(query).keys()];
+function mayBeRead(query: string): boolean {
   const ofReads: readonly string[] = KEY_OPERATIONS.get.query;
-  if (names.some((name) => !ofReads.includes(name))) return;
-  if (names.includes("timeout") && mayBeOlderClient(request)) return;
+  return new URLSearchParams(query).keys().every((name) => ofReads.includes(name));
+}
+
+/** A read can look exactly like that client's first page, so the page has only a cursor, which no read would follow. */
+function checkIsOlderClient(request: Exchange["request"], query: string): void {
+  const names = new URLSearchParams(query);
+  if (names.has("timeout") && !names.has("at") && mayBeOlderClient(request)) return;
   throw new KvError("key-invalid", "the path has no key; to list the bucket, add ?prefix=");
 }
 
@@ -140,6 +161,13 @@ function selectionOf(parameters: ReturnType<typeof parseQuery>): KeySelection {
     throw invalid("start is above end: start is the lower bound, even with reverse");
   }
   return { prefix, start, end, reverse };
+}
+
+function checkCount(parameters: ReturnType<typeof parseQuery>): void {
+  const others = ["values", "metadata", "delimiter", "limit"] as const;
+  const other = others.find((name) => parameters[name]);
+  if (other !== undefined)
+    throw invalid(`count cannot be combined with ${other}: a count returns only a number`);
 }
 
 function invalid(detail: string): KvError {

@@ -1,4 +1,4 @@
-// `deletePrefix` and `countKeys` against scripted calls. test/e2e/kv/del-prefix.slow.test.ts has real nodes and proxies.
+// `deletePrefix` against scripted calls. test/e2e/kv/del-prefix.slow.test.ts has real nodes and proxies.
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test } from "vitest";
 import type {
@@ -14,7 +14,7 @@ import {
   type DeletePrefixProgress,
 } from "../../../../src/client/prefix/delete-prefix.ts";
 import { UNLESS_LEASE } from "../../../../src/client/calls/call-options.ts";
-import { countKeys, type Page } from "../../../../src/client/prefix/scan.ts";
+import type { Page } from "../../../../src/client/prefix/scan.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { errorOf } from "../support.ts";
 
@@ -56,6 +56,7 @@ function scripted({ keys = 35, size, bucket = {}, onList, onDelete }: Script = {
       const sized = size !== undefined && { metadata: page.map(() => ({ size })) };
       return { ...sized, keys: page, folders: [], cursor, quorum };
     },
+    countKeys: async ({ cursor }: ListOptions) => keys - Number(cursor),
     get: () => Promise.reject(new Error("only a deletion in call order reads keys")),
     async delete(key: string | Uint8Array, options: DeleteOptions): Promise<void> {
       await onDelete?.(Number(key), options);
@@ -279,12 +280,18 @@ test("an abort rejects with its reason, and counts the deletes in flight as unkn
   expect(progress.at(-1)).toMatchObject({ deleted: 5, failed: 0, unknown: 5 });
 });
 
-test("a dry run and countKeys count all pages, and delete nothing", async () => {
-  const { run, modules, deleted } = scripted();
-  expect(await run({ dryRun: true })).toMatchObject({ deleted: 35 });
-  expect([await countKeys({}, modules), await countKeys({ limit: 12 }, modules)]).toEqual([35, 12]);
-  expect(deleted).toEqual([]);
-});
+test.each([
+  ["lww", false],
+  ["siblings", false],
+  ["strong", true],
+] as const)(
+  "a dry run in mode %s deletes nothing, and lists all keys only to spare locks",
+  async (mode, listsAll) => {
+    const { run, deleted, lists, progress } = scripted({ bucket: { mode } });
+    expect(await run({ dryRun: true })).toMatchObject({ deleted: 35 });
+    expect([deleted, progress.at(-1)?.deleted, lists.length > 1]).toEqual([[], 35, listsAll]);
+  },
+);
 
 test("includeLeases deletes a listed lease, but spares a key that becomes a lock after the listing", async () => {
   const guards = new Map<number, unknown>();
