@@ -93,8 +93,8 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   "resync-keeps-collected-register": {
     breaks: "a rolled-back data directory resurrects a deleted strong key",
     file: "src/node/cluster/resync/local-only-keys",
-    find: "if (mode === undefined)",
-    replace: 'if (mode !== "lww")',
+    find: "if (bucket === undefined) continue;",
+    replace: 'if (bucket?.mode !== "lww") continue;',
   },
   "promise-hides-collected-register": {
     breaks: "a resync takes a source's empty register for proof that the key was not collected",

@@ -93,8 +93,8 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
     workload: "upgrade",
     checkers: ["durability", "regular", "monotonic-reads", "convergence", "liveness"],
     file: "src/core/version/version-fields",
-    find: "FLAGS_KNOWN = FLAGS_WITHOUT_EXPIRY",
-    replace: "FLAGS_KNOWN = 128 | FLAGS_WITHOUT_EXPIRY",
+    find: "export const FLAGS_KNOWN =",
+    replace: "export const FLAGS_KNOWN = 128 |",
     also: [
       {
         file: "src/core/version/version-fields",

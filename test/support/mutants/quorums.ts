@@ -82,8 +82,8 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     seeds: 20,
     checkers: ["regular", "monotonic-reads", "durability", "write-order"],
     file: "src/core/version/lww/lww",
-    find: "compareVersions(incoming, stored) > 0",
-    replace: "compareVersions(incoming, stored) < 0",
+    find: "compareRecords(incoming, stored) > 0",
+    replace: "compareRecords(incoming, stored) < 0",
   },
   "no-tie-break": {
     breaks: "versions with the same timestamp count as equal, so replicas may never converge",
@@ -91,8 +91,8 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     first: 24,
     checkers: ["convergence", "monotonic-reads"],
     file: "src/core/version/lww/lww",
-    find: "if (equalBytes(a.bytes, b.bytes))",
-    replace: "if (true)",
+    find: "return equalBytes(a.bytes, b.bytes) ?",
+    replace: "return true ?",
   },
   "no-write-back": {
     breaks: "a read returns the newest version without making sure that later reads see it",

@@ -41,9 +41,9 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     mode: "strong",
     checkers: ["linearizable-register"],
     file: "src/coordinator/sequencer/strong/proposal",
-    find: "const next = (applied ?? found).registerValue;",
+    find: "const value = (applied ?? found).registerValue;",
     replace:
-      "const next = (applied ?? found).registerValue; if (applied === undefined) return ({ votes: new VoteQuorum({ replicas: this.#plan.preferenceList, needed: 1 }), record: encodeStrong(this.#plan.key, { promised: prepared.ballot, accepted: prepared.ballot, registerValue: next, window: prepared.window, intents: prepared.intents }) });",
+      "const value = (applied ?? found).registerValue; if (applied === undefined) return ({ votes: new VoteQuorum({ replicas: this.#plan.preferenceList, needed: 1 }), record: encodeStrong(this.#plan.key, { promised: prepared.ballot, accepted: prepared.ballot, registerValue: value, window: prepared.window, intents: prepared.intents }) });",
   },
   "condition-not-atomic": {
     breaks: "a condition is checked by a separate read before the write, not atomically",

@@ -46,7 +46,7 @@ export async function runSeed(seed: number): Promise<RunCounts> {
     antiEntropyEveryMs: 2_000,
     forgetAfterMs: 3_000,
   };
-  const options = { hasHints: background !== false, requestTimeoutMs: TIMEOUT_MS, requestTimeoutMaxMs: TIMEOUT_MS, ...background };
+  const options = { requestTimeoutMs: TIMEOUT_MS, requestTimeoutMaxMs: TIMEOUT_MS, ...background };
   const run = new Run(await VirtualCluster.open({ seed, options, bucket: { mode } }), mode);
   await run.start();
   for (let round = 0; round < ROUNDS; round++) await run.round();
