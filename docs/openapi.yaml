@@ -2791,6 +2791,9 @@ components:
         KV-Session: { $ref: "#/components/headers/KV-Session" }
         KV-Context: { $ref: "#/components/headers/KV-Context" }
         KV-Default-TTL: { $ref: "#/components/headers/KV-Default-TTL" }
+        KV-Version:
+          description: In mode `siblings`, the `version` that the value would have among siblings.
+          schema: { type: string }
         KV-Lease: { description: The value is a held lock., schema: { const: "true" } }
         KV-Expires-At: { $ref: "#/components/headers/KV-Expires-At" }
         Content-Encoding: { $ref: "#/components/headers/Content-Encoding" }
@@ -3736,6 +3739,7 @@ components:
         lastModified: { $ref: "#/components/schemas/Time" }
         expiresAt: { $ref: "#/components/schemas/Time" }
         lease: { const: true, description: A held lock. }
+        version: { type: string, description: "In a batch, as the header `KV-Version`." }
         context: { $ref: "#/components/schemas/Context" }
     Keys:
       type: object

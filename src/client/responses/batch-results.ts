@@ -6,6 +6,7 @@ import {
   siblingsOf,
   UNTYPED,
   withLease,
+  withVersion,
   type Conflict,
   type Found,
   type ReadResult,
@@ -71,7 +72,7 @@ export function readingOf(result: JsonObject, presentation: Presentation): ReadR
     context,
     quorum,
   });
-  return withLease(found, result["lease"]);
+  return withVersion(withLease(found, result["lease"]), textOf(result["version"]));
 }
 
 /** The result of a successful put or delete. */

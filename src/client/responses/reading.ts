@@ -41,6 +41,8 @@ export interface Found extends Read, HasValue {
   readonly expiresAt: string | undefined;
   /** Set for a held lock, leadership or registration. */
   readonly lease?: true | undefined;
+  /** From `get` and `batch` in mode `siblings`: the `version` that the value would have among siblings. */
+  readonly version?: string | undefined;
   readonly writeId: string | undefined;
   readonly quorum: QuorumFacts;
 }
@@ -100,7 +102,9 @@ export function interpretReading(response: HttpResponse): { readonly value: Read
       context,
       quorum,
     });
-    return { value: withLease(value, headers.has("kv-lease")) };
+    return {
+      value: withVersion(withLease(value, headers.has("kv-lease")), headers.get("kv-version")),
+    };
   }
   if (status === 300 && quorum !== undefined) {
     const siblings = siblingsOf(jsonOf(body));
@@ -117,6 +121,11 @@ export function interpretReading(response: HttpResponse): { readonly value: Read
 /** Only a lease gets the field, so that other results keep their shape. */
 export function withLease<T extends Pick<Found, "lease">>(found: T, lease: unknown): T {
   return lease === true ? Object.assign(found, { lease }) : found;
+}
+
+/** Like {@link withLease}. */
+export function withVersion(found: Found, version: string | undefined): Found {
+  return version === undefined ? found : Object.assign(found, { version });
 }
 
 /** @returns undefined if the text is not a date. */

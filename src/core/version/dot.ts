@@ -11,7 +11,7 @@ export function dotOf({ actor, timestamp }: Dot): Dot {
   return { actor, timestamp };
 }
 
-/** The dot as clients see it: opaque to them, and the same from every node. */
+/** The dot as clients see it, the same from every node. Released clients parse it (`client/crdt/origin.ts`). */
 export function dotText({ actor, timestamp }: Dot): string {
   return `${actor}-${timestamp.toString(36)}`;
 }

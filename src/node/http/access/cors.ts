@@ -4,7 +4,7 @@ import type { RequestHead } from "../request/request-head.ts";
 /** The response headers that scripts may read, in addition to the CORS-safelisted ones. */
 const EXPOSED = [
   "Allow, Content-Encoding, Date, ETag, Idempotent-Replayed, Retry-After, Server-Timing, traceparent",
-  "KV-Context, KV-Deleted, KV-Expires-At, KV-Quorum, KV-Request-Id, KV-Session, KV-Write-Id",
+  "KV-Context, KV-Deleted, KV-Expires-At, KV-Quorum, KV-Request-Id, KV-Session, KV-Version, KV-Write-Id",
   "KV-Batch-Concurrency, KV-Default-TTL, KV-Fencing-Token, KV-Lease, KV-Removed, KV-Waited-Ms, Quorate-Peers",
 ].join(", ");
 /** How long a browser may cache a preflight response. */

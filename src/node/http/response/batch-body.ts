@@ -1,4 +1,5 @@
 import type { KvError } from "../../../core/errors.ts";
+import { dotText } from "../../../core/version/dot.ts";
 import { etagOf } from "../../../core/version/etag.ts";
 import type { BatchResult, ReadResult, WriteResult } from "../../../ports/operations.ts";
 import { isoTime } from "./iso-time.ts";
@@ -52,7 +53,9 @@ function writtenJson(result: WriteResult): EntryJson {
 function foundJson(result: ReadResult): EntryJson | undefined {
   const json: EntryJson = { status: isConflict(result) ? 300 : 200 };
   if (!addValue(json, result)) return undefined;
-  json.context = result.context;
+  const { context, version } = result;
+  if (context !== undefined && version !== undefined) json.version = dotText(version);
+  json.context = context;
   json.quorum = result.quorum;
   return json;
 }

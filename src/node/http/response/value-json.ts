@@ -26,6 +26,7 @@ type AddedField =
   | "lastModified"
   | "expiresAt"
   | "lease"
+  | "version"
   | "context"
   | "quorum";
 

@@ -2,6 +2,7 @@ import { KvError } from "../../../core/errors.ts";
 import { msOfTimestamp } from "../../../core/hlc.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import { outdatedCopyRefusal } from "../../../core/mirror/mirror.ts";
+import { dotText } from "../../../core/version/dot.ts";
 import { etagOf } from "../../../core/version/etag.ts";
 import { newestOtherWrite } from "../../../core/version/other-writes.ts";
 import { leaseFlagOf } from "../../../core/version/strong/lease.ts";
@@ -196,6 +197,7 @@ function respondWithVersion(
   const { content, timestamp, expiresAt } = version;
   if (hasVersion(request, version, result)) return exchange.respond(304, headers);
   if (expiresAt !== undefined) headers.push("KV-Expires-At", new Date(expiresAt).toISOString());
+  if (result.context !== undefined) headers.push("KV-Version", dotText(version));
   if (ofBucket.length > 0) headers.push(...ofBucket);
   if (leaseFlagOf(version)) headers.push("KV-Lease", "true");
   headers.push("Last-Modified", dates.modified(msOfTimestamp(timestamp)));
