@@ -217,6 +217,11 @@ export const COMMANDS: readonly BenchCommand[] = [
     options: ["--seconds 10", "--clients 64"],
   },
   {
+    name: "counts",
+    summary: "an addition to a map of counts, compared with update(), at 10 and 1,000 items",
+    options: ["--calls 500"],
+  },
+  {
     name: "checkouts",
     summary: "transactions on one stock key, compared with the previous release",
     options: ["--seconds 5", "--rounds 5", "--clients 32"],

@@ -4,6 +4,9 @@ import type { Call } from "./sending/call.ts";
 import { Sender } from "./sending/sender.ts";
 import { CallOrder } from "./sending/order/call-order.ts";
 import { Admin } from "./admin.ts";
+import { CountsBucket, SetsBucket } from "./crdt/buckets.ts";
+import type { CrdtModules } from "./crdt/keys.ts";
+import { UnknownPuts } from "./crdt/unknown-puts.ts";
 import { JsonBucket, type JsonBucketOptions } from "./json-bucket.ts";
 import { Failures, subjectOf } from "./failures.ts";
 import { ADAPTER_HOST, type AdapterHost } from "./adapter-host.ts";
@@ -142,6 +145,7 @@ export class KvClient implements AsyncDisposable {
   readonly #leases: Leases;
   readonly #transactions: Transactions;
   readonly #increments: IncrementHistory;
+  readonly #crdt: CrdtModules;
   readonly #listings = new ListResumption();
   /** Buckets, members, rebalances, repair and upgrades. */
   readonly admin: Admin = new Admin(
@@ -170,6 +174,12 @@ export class KvClient implements AsyncDisposable {
     const parts = { sender: this.#sender, increments: this.#increments, failures: this.#failures };
     this.#requests = new Requests(limits, { ...allModules, ...parts });
     this.#transactions = new Transactions(limits, { ...allModules, ...parts });
+    this.#crdt = {
+      ...allModules,
+      ...parts,
+      client: this,
+      unknownPuts: new UnknownPuts(allModules.now),
+    };
     this.#leases = new Leases(closing, {
       ...allModules,
       limits,
@@ -183,6 +193,16 @@ export class KvClient implements AsyncDisposable {
   /** Returns a handle for an existing bucket whose values are JSON of type `T`. It sends no request. */
   jsonBucket<T = unknown>(name: string, options: JsonBucketOptions<T> = {}): JsonBucket<T> {
     return new JsonBucket(name, options, this, this.#failures);
+  }
+
+  /** Returns a handle for an existing `siblings` bucket whose keys hold counts that merge themselves, such as carts. */
+  counts(bucket: string): CountsBucket {
+    return new CountsBucket(bucket, this.#crdt);
+  }
+
+  /** Returns a handle for an existing `siblings` bucket whose keys hold sets of strings that merge themselves. */
+  sets(bucket: string): SetsBucket {
+    return new SetsBucket(bucket, this.#crdt);
   }
 
   /** Reads a key. The result's `kind` is `value`, `absent`, or `siblings` (concurrent values for you to merge). */

@@ -57,6 +57,12 @@ export type {
   WriteResult,
 } from "./responses/results.ts";
 
+// Sets and counts
+export type { CountsBucket, SetsBucket } from "./crdt/buckets.ts";
+export type { Amounts, Items } from "./crdt/items.ts";
+export type { CrdtAddOptions, CrdtGetOptions, CrdtRemoveOptions } from "./crdt/keys.ts";
+export type { StoredValue, StoredValues } from "./crdt/read.ts";
+
 // Listings and change feeds
 export type { Change, ChangedValue, ChangesPage } from "./calls/changes-page.ts";
 export type {

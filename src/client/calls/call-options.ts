@@ -1,7 +1,7 @@
 import type { Durability } from "../../core/buckets/bucket.ts";
 import type { SharedStart } from "../sending/call.ts";
 import type { Value } from "./content.ts";
-import type { SiblingContent } from "../responses/reading.ts";
+import type { ReadResult, SiblingContent } from "../responses/reading.ts";
 import type { FeedStatus } from "../updating/feed-status.ts";
 import type { Session } from "../session.ts";
 
@@ -18,6 +18,8 @@ export const EXPIRES_BY = Symbol("expires by");
 export const ACCEPTS_PARTIAL = Symbol("accepts partial");
 /** Internal option of an `update` whose function returns JSON text. */
 export const IS_JSON = Symbol("is JSON");
+/** Internal option through which sets and counts take part in each round of an `update`. */
+export const UPDATE_HOOKS = Symbol("update hooks");
 /** Internal: the write fails with `condition-unmet` if its key is a held lease. Registered for the adapters' bundles. */
 export const UNLESS_LEASE: unique symbol = Symbol.for("quorate.unlessLease");
 /** Internal method through which `kv` requests the debug routes, which are not part of the client's interface. */
@@ -212,6 +214,13 @@ export interface UpdateOptions extends Omit<PutOptions, SetByUpdate> {
   readonly roundsMax?: number | undefined;
   /** @internal */
   readonly [IS_JSON]?: boolean | undefined;
+  /** @internal */
+  readonly [UPDATE_HOOKS]?: {
+    /** Runs before the merge, and may throw. */
+    readonly onRead: (reading: ReadResult) => void;
+    /** @returns options to add to those of the put */
+    readonly onPut: (options: PutOptions) => PutOptions;
+  };
   /** Default: that of the old value, unless the new one is an object and that type is not JSON. */
   readonly contentType?: string | undefined;
   /**

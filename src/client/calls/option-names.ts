@@ -33,6 +33,10 @@ export const OPTIONS = {
   put: onKeys([...PUT, "wait"]),
   delete: onKeys(DELETE),
   update: onKeys([...QUORUMS, ...CONTENT, "roundsMax"]),
+  crdtGet: { own: [...REQUEST, "session", "r"], shared: QUORUMS },
+  crdtChange: {
+    own: [...REQUEST, "session", ...QUORUMS, "ttlSeconds", "keepTtl", "roundsMax", "writeId"],
+  },
   touch: onKeys(TOUCH),
   increment: onKeys(INCREMENT),
   // A refund may be given the options of its increment.

@@ -4,6 +4,7 @@ import { copyOfKey, isThenable, spreadable } from "../arguments.ts";
 import type { BoundedWaits } from "../sending/bounded-waits.ts";
 import {
   SHARED_START,
+  UPDATE_HOOKS,
   type DeleteOptions,
   type GetOptions,
   type Merge,
@@ -131,10 +132,12 @@ async function readAndWrite(
     timeoutMs,
     signal,
     session,
+    [UPDATE_HOOKS]: hooks,
     ...write
   } = options;
   const shared = { bucket, session, timeoutMs, signal, [SHARED_START]: sharedStart };
   const reading = await calls.get(key, { r, ...shared });
+  hooks?.onRead(reading);
   const returned = merge(contentsOf(reading));
   // At once, because the merge of another update may refill the same buffer before this one is written.
   const copy = (value: Merged<Value>) =>
@@ -154,7 +157,8 @@ async function readAndWrite(
     if (merged === null) return await calls.delete(key, { w, durability, ...seen, ...shared });
     const content = keptContentOf(reading, merged, write);
     const ttl = keepsTtl(options, reading) ? keptTtlOf(reading) : {};
-    return await calls.put(key, merged.value, { ...write, ...content, ...ttl, ...seen, ...shared });
+    const put = { ...write, ...content, ...ttl, ...seen, ...shared };
+    return await calls.put(key, merged.value, Object.assign(put, hooks?.onPut(put)));
   } catch (error) {
     throw hasCode(error, "conditional-needs-strong-bucket") ? keepsLastWrite(bucket, error) : error;
   }

@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { PROJECT } from "../project.ts";
 import { CLIENT_MUTANTS } from "./client.ts";
+import { CRDT_MUTANTS } from "./crdt.ts";
 import { GRANT_MUTANTS } from "./grants.ts";
 import { MUTANTS } from "./table.ts";
 
@@ -12,7 +13,7 @@ import { MUTANTS } from "./table.ts";
  * nothing proves nothing.
  */
 export function editedModules(mutant: string): ReadonlyMap<string, string> {
-  const definition = MUTANTS.get(mutant) ?? CLIENT_MUTANTS.get(mutant) ?? GRANT_MUTANTS.get(mutant);
+  const definition = MUTANTS.get(mutant) ?? CLIENT_MUTANTS.get(mutant) ?? CRDT_MUTANTS.get(mutant) ?? GRANT_MUTANTS.get(mutant);
   if (definition === undefined) throw new Error(`there is no mutant '${mutant}'`);
   const edited = new Map<string, string>();
   for (const { file, find, replace } of [definition, ...(definition.also ?? [])]) {

@@ -16,9 +16,17 @@ const GENERATIONS = 2 ** 26;
 
 export function subActorOf(actor: ActorId, index: number): ActorId {
   assert(index >= 0 && index < SUB_ACTORS_MAX, "the index of a sub-actor fits into 5 bits");
-  const generation = Number.parseInt(actor.slice(DIRECTORY_DIGITS), 16) % GENERATIONS;
-  const suffix = (SUB_ACTORS_MAX + index) * GENERATIONS + generation;
+  const suffix = (SUB_ACTORS_MAX + index) * GENERATIONS + generationOf(actor);
   return (actor.slice(0, DIRECTORY_DIGITS) + suffix.toString(16)) as ActorId;
+}
+
+/** A name that a node's actor shares with its sub-actors only. Sets and counts store it, so it must never change. */
+export function familyOf(actor: ActorId): string {
+  return `${actor.slice(0, DIRECTORY_DIGITS)}.${generationOf(actor).toString(36)}`;
+}
+
+function generationOf(actor: ActorId): number {
+  return Number.parseInt(actor.slice(DIRECTORY_DIGITS), 16) % GENERATIONS;
 }
 
 export function isSubActor(actor: ActorId): boolean {
