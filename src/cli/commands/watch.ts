@@ -15,6 +15,7 @@ import {
 } from "../listing/watch-changes.ts";
 import { statusNotes } from "../listing/status-notes.ts";
 import type { KvCommand } from "../kv-command.ts";
+import { mergedJson } from "../output/merged-json.ts";
 import type { Output } from "../output/output.ts";
 import { readingJson } from "../output/reading-json.ts";
 import type { Shell } from "../shell.ts";
@@ -126,6 +127,8 @@ async function* withRetries(
 
 async function print(reading: ReadResult, name: string, output: Output): Promise<void> {
   if (reading.kind === "absent") return output.note(`${name} has no value`);
+  const merged = mergedJson(reading);
+  if (merged !== undefined) return output.piece(`${JSON.stringify(merged)}\n`);
   if (reading.kind === "siblings")
     await output.note(`${name} has ${reading.siblings.length} siblings`);
   for (const { value } of contentsOf(reading)) {

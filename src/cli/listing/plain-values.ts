@@ -1,8 +1,9 @@
-import type { Conflict, Found } from "../../client/responses/reading.ts";
+import type { StoredValues } from "../../client/crdt/read.ts";
 import { base64, utf8Text } from "../../core/encoding/bytes.ts";
+import { mergedJson } from "../output/merged-json.ts";
 import type { Output } from "../output/output.ts";
 
-type Shown = Pick<Found, "kind" | "value"> | Pick<Conflict, "kind" | "siblings">;
+type Shown = Exclude<StoredValues, { kind: "absent" }>;
 
 /** Formats values for text output, one per line. */
 export class PlainValues {
@@ -15,6 +16,8 @@ export class PlainValues {
   }
 
   of(entry: Shown): string {
+    const merged = mergedJson(entry);
+    if (merged !== undefined) return JSON.stringify(merged);
     if (entry.kind === "siblings") {
       this.#severals += 1;
       return `(${entry.siblings.length} siblings)`;

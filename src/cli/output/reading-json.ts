@@ -1,5 +1,6 @@
 import type { Absent, Conflict, Found, Sibling } from "../../client/responses/reading.ts";
 import { valueFields } from "./json-bytes.ts";
+import { mergedJson } from "./merged-json.ts";
 
 /** A reading whose `quorum` and `context` are optional, because a change feed entry has neither. */
 type Reported<Read> = Omit<Read, "quorum" | "context"> & {
@@ -16,10 +17,14 @@ export function readingJson(
     case "absent":
       return absentJson(reading);
     case "siblings":
-      return siblingsJson(reading);
+      return withMerged(siblingsJson(reading), mergedJson(reading));
     case "value":
-      return foundJson(reading);
+      return withMerged(foundJson(reading), mergedJson(reading));
   }
+}
+
+function withMerged(json: object, merged: object | undefined): object {
+  return merged === undefined ? json : { merged, ...json };
 }
 
 function foundJson(found: Reported<Found>) {

@@ -50,6 +50,25 @@ describe.skipIf(!needs("chromium"))("the console's key browser (N=3)", () => {
     page.locator("pre", { hasText: text }).first().waitFor();
   const expectText = (text: string): Promise<void> => page.getByText(text).waitFor();
 
+  it("shows the siblings of a map of counts merged, and offers no edit", async () => {
+    for (const item of ["apples", "<b>pears</b>"]) {
+      await otherClient.counts("carts").add(`part ${item}`, { [item]: 12 });
+      const part = await otherClient.get(`part ${item}`, { bucket: "carts" });
+      const contentType = "application/vnd.kv.counts+json";
+      await otherClient.put("counted", part.text() ?? "", { bucket: "carts", contentType });
+    }
+    await open("carts/counted");
+    await expectText("in 2 siblings, shown merged");
+    expect(await page.locator(".merged-items td").allTextContents()).toEqual([
+      "<b>pears</b>",
+      "12",
+      "apples",
+      "12",
+    ]);
+    expect(await page.getByRole("button", { name: /^(Edit|Merge|Keep)/ }).count()).toBe(0);
+    expect(await accessibilityViolations(page)).toEqual([]);
+  });
+
   it("creates a key, lists it in its folder, and deletes it", async () => {
     await open("default/");
     await clickLink("New key");

@@ -19,6 +19,7 @@ import {
   wholeNumber,
   type KeyFlags,
 } from "../../key-options.ts";
+import { mergedJson } from "../../output/merged-json.ts";
 import type { Output } from "../../output/output.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { readingJson } from "../../output/reading-json.ts";
@@ -41,7 +42,7 @@ export function addGet(program: KvCommand, shell: Shell): void {
     .summary("print the value of a key, or of many")
     .description(
       "Prints the value of a key. Exit code 3: it has no value. 4: it has siblings, which -o json prints with " +
-        "their causal context.\n\n" +
+        "their causal context. A set or a map of counts is printed merged, as JSON.\n\n" +
         "With --prefix, prints many keys with their values, and exits with 4 if it leaves out siblings. To copy keys, use kv export.",
     );
   addReadQuorum(addKeyArgument(command, "[KEY]"))
@@ -71,6 +72,11 @@ export function addGet(program: KvCommand, shell: Shell): void {
     const reading = await client.get(key, { bucket, r, version: sibling, ...limits });
     const { forPrograms } = output;
     const printJson = () => output.json({ bucket, ...keyFields(key), ...readingJson(reading) });
+    const merged = sibling === undefined ? mergedJson(reading) : undefined;
+    if (merged !== undefined) {
+      await (forPrograms ? printJson() : output.data(`${JSON.stringify(merged)}\n`));
+      return EXIT.ok;
+    }
     switch (reading.kind) {
       case "absent":
         if (!forPrograms || reading.context === undefined) {

@@ -1,7 +1,9 @@
-import { useState } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
+import { mergedContentOf } from "../../../../client/crdt/read.ts";
 import { type Absent, type ReadResult, isSame } from "../../../../client/responses/reading.ts";
 import { Notice } from "../../../parts/notice.tsx";
+import { MergedValue } from "../merged/merged-value.tsx";
 import type { ByteText } from "../names/byte-text.ts";
 import { Outdated, Pending } from "../pending.tsx";
 import { Siblings } from "../siblings/siblings.tsx";
@@ -48,6 +50,9 @@ export function KeyValue({ bucket, keyName }: KeyValueProps) {
 }
 
 function Shown({ reading, ...about }: AboutValue & { readonly reading: ReadResult }) {
+  const merged = useMemo(() => mergedContentOf(reading), [reading]);
+  if (merged !== undefined && reading.kind !== "absent")
+    return <MergedValue {...about} reading={reading} merged={merged} />;
   switch (reading.kind) {
     case "absent":
       return <NoValue {...about} absent={reading} />;

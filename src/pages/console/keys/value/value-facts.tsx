@@ -14,8 +14,7 @@ const KINDS: Readonly<Record<Kind, string>> = {
 };
 
 export function ValueFacts({ found }: { found: Found | Sibling }) {
-  const now = useNow();
-  const { value, contentType, contentEncoding, lastModified, expiresAt } = found;
+  const { value, contentType, contentEncoding } = found;
   const facts: Fact[] = [];
   if (value !== null) {
     const kind =
@@ -23,12 +22,22 @@ export function ValueFacts({ found }: { found: Found | Sibling }) {
     facts.push(["Content", `${kind}, ${sizeText(value.length)}`]);
     facts.push(["Content type", contentType ?? "none"]);
   }
-  if (lastModified !== undefined) facts.push(["Modified", <When iso={lastModified} now={now} />]);
-  facts.push(["Expires", expiresAt === undefined ? "never" : <When iso={expiresAt} now={now} />]);
+  facts.push(...useTimeFacts(found));
   if ("etag" in found && found.etag !== undefined) {
     facts.push(["ETag", <code class="small">{found.etag}</code>]);
   }
   return <Facts facts={facts} />;
+}
+
+export function useTimeFacts({
+  lastModified,
+  expiresAt,
+}: Pick<Found, "lastModified" | "expiresAt">): Fact[] {
+  const now = useNow();
+  const facts: Fact[] = [];
+  if (lastModified !== undefined) facts.push(["Modified", <When iso={lastModified} now={now} />]);
+  facts.push(["Expires", expiresAt === undefined ? "never" : <When iso={expiresAt} now={now} />]);
+  return facts;
 }
 
 function When({ iso, now }: { iso: string; now: number }) {
