@@ -21,7 +21,7 @@ import time
 import uuid
 import weakref
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from email.utils import mktime_tz, parsedate_tz
@@ -41,6 +41,7 @@ _COUNTERS_MAX = 1024
 _BINARY, _JSON = "application/octet-stream", {"Content-Type": "application/json"}
 _RENEW_AT, _LOST_AT = 1 / 3, 0.8  # Fractions of a lock's TTL.
 _T = TypeVar("_T")
+_Merge = Callable[[tuple[bytes, ...]], str | bytes]
 
 
 class QuorateError(Exception):
@@ -88,6 +89,12 @@ class Entry:
     value: bytes
     etag: str
     content_type: str
+
+
+@dataclass(frozen=True)
+class Siblings:
+    values: tuple[bytes, ...]  # Newest first; none if the key has no value.
+    context: str  # A write with it replaces exactly these values.
 
 
 @dataclass(frozen=True)
@@ -293,15 +300,22 @@ class Bucket:
 
     def get(self, key: str | bytes) -> Entry | None:
         """Returns None if the key has no value. A missing bucket is an error."""
-        try:
-            response = self._client._call(_Request("GET", self._path(key)))
-        except QuorateError as error:
-            if error.code == "key-not-found":
-                return None
-            raise
+        if (response := self._read(key)) is None:
+            return None
         if response.status == 300:
-            raise _siblings_error(key)
+            raise _siblings_error(key, "read them with get_siblings()")
         return Entry(response.body, response.etag, response.headers.get("Content-Type", ""))
+
+    def get_siblings(self, key: str | bytes) -> Siblings:
+        """Returns all concurrent values of a key in a `siblings` bucket, for you to merge."""
+        if (response := self._read(key)) is None:
+            return Siblings((), "none")
+        if (context := response.headers.get("KV-Context")) is None:
+            detail = "get_siblings() needs a bucket of the mode siblings"
+            raise QuorateError({"code": "bucket-mode-unfit", "detail": detail})
+        if response.status == 300:
+            return Siblings(_sibling_values(json.loads(response.body)), context)
+        return Siblings((response.body,), context)
 
     def put(
         self,
@@ -314,26 +328,35 @@ class Bucket:
         content_type: str | None = None,
         if_match: str | EllipsisType = ...,
         if_absent: bool = False,
+        context: str | EllipsisType = ...,
         write_id: str | None = None,
     ) -> str:
         """Stores the value, and returns its ETag.
 
         With `keep_ttl`, a key of a `strong` bucket keeps its expiry; `ttl` is then for a new key.
         `lease` needs a condition and a `ttl`, which no wall clock then ends early.
+        In a `siblings` bucket, the value replaces those that were read with `context`.
         """
         etag = _guard("if_match", if_match)
         request = _write("PUT", self._path(key), write_id, etag, if_absent=if_absent)
+        request.headers |= _context_header(context)
         request.body = _bytes(value)
         request.query = {"ttl": ttl, "keepTtl": keep_ttl or None, "lease": lease or None}
         request.headers["Content-Type"] = content_type or _content_type(value)
         return self._client._call(request).etag
 
     def delete(
-        self, key: str | bytes, *, if_match: str | EllipsisType = ..., write_id: str | None = None
+        self,
+        key: str | bytes,
+        *,
+        if_match: str | EllipsisType = ...,
+        context: str | EllipsisType = ...,
+        write_id: str | None = None,
     ) -> None:
-        """Deletes the key's value, if it has one."""
-        etag = _guard("if_match", if_match)
-        self._client._call(_write("DELETE", self._path(key), write_id, etag))
+        """Deletes the key's value, if it has one. A `siblings` bucket needs a `context`."""
+        request = _write("DELETE", self._path(key), write_id, _guard("if_match", if_match))
+        request.headers |= _context_header(context)
+        self._client._call(request)
 
     def increment(
         self,
@@ -398,13 +421,26 @@ class Bucket:
                 return
             query["cursor"] = page["cursor"]
 
-    def changes(self, *, since: str | None = None, prefix: str | bytes = "") -> Subscription:
-        """Subscribes from a cursor, from "now", or by default with a snapshot of all keys."""
+    def changes(
+        self, *, since: str | None = None, prefix: str | bytes = "", merge: _Merge | None = None
+    ) -> Subscription:
+        """Subscribes from a cursor, from "now", or by default with a snapshot of all keys.
+
+        In a `siblings` bucket, `merge` turns a key's concurrent values into one.
+        """
         path = f"/v1/changes/{self._name}"
-        subscription = Subscription(self._client, path, since, _bytes(prefix))
+        subscription = Subscription(self._client, path, since, _bytes(prefix), merge)
         # This turns "now" into a cursor. Retrying a long poll from "now" would skip changes.
         subscription._fetch(0)
         return subscription
+
+    def _read(self, key: str | bytes) -> _Response | None:
+        try:
+            return self._client._call(_Request("GET", self._path(key)))
+        except QuorateError as error:
+            if error.code == "key-not-found":
+                return None
+            raise
 
     def _path(self, key: str | bytes) -> str:
         # Base64url, because a proxy may normalise a key such as "a/../b".
@@ -630,8 +666,10 @@ class Subscription:
     After an error, the subscription can be used again and continues where it stopped.
     """
 
-    def __init__(self, client: Client, path: str, since: str | None, prefix: str | bytes) -> None:
-        self._client, self._path, self._prefix = client, path, prefix
+    def __init__(
+        self, client: Client, path: str, since: str | None, prefix: bytes, merge: _Merge | None
+    ) -> None:
+        self._client, self._path, self._prefix, self._merge = client, path, prefix, merge
         self._page_start = self._page_end = since
         self._pending: deque[Change] = deque()
         self._current = False
@@ -668,7 +706,7 @@ class Subscription:
         request = _Request("GET", self._path, wait_until=time.monotonic() + min(wait, _WAIT_MAX))
         request.query = {"since": self._page_end, "prefix": self._prefix or None, "values": "true"}
         page = json.loads(self._client._call(request).body)
-        self._pending = deque(_parse_change(item) for item in page["changes"])
+        self._pending = deque(_parse_change(item, self._merge) for item in page["changes"])
         self._page_start = page.get("startCursor", self._page_end)
         self._page_end, self._current = page["cursor"], page["current"]
 
@@ -868,6 +906,10 @@ def _guard(name: str, value: _T | EllipsisType) -> _T | None:
     return None if isinstance(value, EllipsisType) else value
 
 
+def _context_header(context: str | EllipsisType) -> dict[str, str]:
+    return {} if (token := _guard("context", context)) is None else {"KV-Context": token}
+
+
 def _bounds(minimum: int | EllipsisType, maximum: int | EllipsisType) -> dict[str, int | None]:
     return {"min": _guard("minimum", minimum), "max": _guard("maximum", maximum)}
 
@@ -952,13 +994,19 @@ def _name(item: dict[str, str], kind: str) -> str | bytes:
     return item[kind] if kind in item else base64.urlsafe_b64decode(item[f"{kind}64"] + "==")
 
 
-def _parse_change(item: dict[str, Any]) -> Change:
+def _parse_change(item: dict[str, Any], merge: _Merge | None) -> Change:
     key = _name(item, "key")
     if item.get("deleted") or item.get("expired"):
         return Change(key, None, item.get("etag"))
-    if "siblings" in item:
-        raise _siblings_error(key)
-    return Change(key, _value(item), item.get("etag"))
+    if "siblings" not in item:
+        return Change(key, _value(item), item.get("etag"))
+    if merge is None:
+        raise _siblings_error(key, "pass changes() a merge function")
+    return Change(key, _bytes(merge(_sibling_values(item["siblings"]))), item.get("etag"))
+
+
+def _sibling_values(siblings: list[dict[str, str]]) -> tuple[bytes, ...]:
+    return tuple(base64.b64decode(sibling["value"]) for sibling in siblings)
 
 
 def _value(item: dict[str, str]) -> bytes:
@@ -969,8 +1017,8 @@ def _content_type(value: object) -> str:
     return "text/plain; charset=utf-8" if isinstance(value, str) else _BINARY
 
 
-def _siblings_error(key: str | bytes) -> QuorateError:
-    detail = "a key has siblings; this client supports only lww and strong buckets"
+def _siblings_error(key: str | bytes, advice: str) -> QuorateError:
+    detail = f"a key has siblings: {advice}"
     return QuorateError({"code": "bucket-mode-unfit", "detail": detail, "key": key})
 
 

@@ -29,7 +29,7 @@ describe.skipIf(!needs(PYTHON))("the Python client", () => {
     await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
     await untilFinalised(cluster, client);
     await client.admin.putBucket("app", { mode: "strong", changes: "on" });
-    await client.admin.putBucket("carts", { mode: "siblings", blindWrites: "sibling" });
+    await client.admin.putBucket("carts", { mode: "siblings", changes: "on" });
   });
 
   afterAll(() => cluster.stop());

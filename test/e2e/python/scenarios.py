@@ -536,6 +536,34 @@ def test_traps() -> None:
     equal((reply.status, reply.json()["results"][0]["status"]), (207, 404))
 
 
+def test_siblings() -> None:
+    """reads siblings, and replaces or deletes exactly those that it has read"""
+    carts = Client(URLS, timeout=HANG).bucket("carts")
+    empty = carts.get_siblings("merged")
+    equal(empty.values, ())
+    carts.put("merged", b"\xff", context=empty.context)
+    carts.put("merged", "b", context=empty.context)
+    both = carts.get_siblings("merged")
+    equal(both.values, (b"b", b"\xff"))
+    with raises(QuorateError, "a merge function"):
+        carts.changes(prefix="merged").poll(HANG)
+    equal(next(carts.changes(prefix="merged", merge=max)).value, b"\xff")
+
+    carts.put("merged", "unseen")
+    carts.put("merged", "both", context=both.context)
+    seen = carts.get_siblings("merged")
+    equal(seen.values, (b"both", b"unseen"))
+    carts.put("merged", "later")
+    carts.delete("merged", context=seen.context)
+    equal(carts.get_siblings("merged").values, (b"later",))
+
+    app.put("single", "v")
+    with raises(QuorateError, "mode siblings"):
+        app.get_siblings("single")
+    with raises(QuorateError, "bucket-mode-unfit"):
+        app.put("single", "w", context=empty.context)
+
+
 def node_killed() -> None:
     feed = bucket().changes(since="now", prefix="kill/")
     held = bucket().lock("held", ttl=60)
