@@ -106,6 +106,13 @@ export function testExampleApplications(examples: () => string): void {
     expect((await fetch(`${readme.urls[0]}/me`, { headers })).status).toBe(401);
   });
 
+  test("cart: ten concurrent additions all count while a node is dead", async () => {
+    const readme = await readmeOf("cart");
+    await killNodeOf("carts", "ada");
+    await readme.run(); // The additions.
+    expect(await readme.run()).toBe('{"apples":10}');
+  });
+
   test("rate limiter: two servers admit at most 10 requests per window while the counter's node is killed", async () => {
     const [bucket, key] = ["rate-limits", "address/127.0.0.1"];
     const readme = await readmeOf("rate-limiter");

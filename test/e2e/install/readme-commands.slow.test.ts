@@ -17,12 +17,13 @@ const { scripts } = JSON.parse(readFileSync(join(PROJECT, "package.json"), "utf8
 const DESCRIBED = new Map([
   ["names the dead node and says what still works", /n3.*can still read and write/s],
   ['both values, and their clock as "context"', /^(?=.*apples)(?=.*pears).*"context"/s],
+  ['{"apples":2,"pears":1}', /^\{"apples":2,"pears":1\}$/m],
   ["three equal replicas", /(?: equal .*){3}/s],
 ]);
 /** An unhealthy cluster, and siblings. */
 const EXIT_CODES = new Map([
   ["./kv status", 9],
-  ["./kv get ada -b carts -o json", 4],
+  ["./kv get note -b carts -o json", 4],
 ]);
 /** A reader would repeat these until the cluster has noticed a kill or a restart. */
 const REPEATABLE = /^(curl|\.\/kv (status|get|key inspect))\b/;
@@ -51,7 +52,8 @@ test.skipIf(!needs("curl") || !needs("nginx") || !needs("openssl"))(
     expect(lines.length).toBeGreaterThan(15);
 
     const cwd = temporaryFolder();
-    for (const name of ["kv", "dist", "bench"]) symlinkSync(join(PROJECT, name), join(cwd, name));
+    for (const name of ["kv", "dist", "bench", "examples"])
+      symlinkSync(join(PROJECT, name), join(cwd, name));
     const client = {
       KV_ENDPOINTS: `127.0.0.1:${port}`,
       KV_TIMEOUT: "30000",

@@ -18,6 +18,7 @@ const PAGES = [
   "docs/build/quorums.md",
   "docs/build/read-and-write.md",
   "docs/build/retries.md",
+  "docs/build/sets-and-counts.md",
   "docs/build/transactions.md",
 ];
 

@@ -40,6 +40,7 @@ test.skipIf(!needs("curl"))("each command of the tutorial prints what the page s
 
   const cwd = temporaryFolder();
   symlinkSync(KV_PATH, join(cwd, "kv"));
+  symlinkSync(join(PROJECT, "examples"), join(cwd, "examples"));
   const exported: string[] = [];
   const shell = (command: string) =>
     new Subprocess(["-c", ["exec 2>&1", ...exported, command].join("\n")], {
@@ -70,5 +71,5 @@ test.skipIf(!needs("curl"))("each command of the tutorial prints what the page s
       await expectOutput(step, run, REPEATABLE.test(command) ? TRIES_MAX : 1);
     }
   }
-  expect(readdirSync(cwd)).toEqual(["kv"]);
+  expect(readdirSync(cwd).toSorted()).toEqual(["examples", "kv"]);
 });

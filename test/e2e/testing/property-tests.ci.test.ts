@@ -3,6 +3,7 @@ import { execFile } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
+import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { PROJECT } from "../../support/project.ts";
 import { normalised, patternOf, stepsOf } from "../install/console-steps.ts";
@@ -42,6 +43,14 @@ test("the guide shows the files of examples/billing, and the README their output
   expect(read("examples/billing/billing.mjs")).toContain(APPLICATION);
   expect(read("examples/billing/billing.test.mjs")).toBe(PROPERTY);
   expect(stepsOf(read("README.md"))[0]?.output).toBe(stepsOf(PAGE)[0]?.output);
+});
+
+test("the cart example prints what its README shows", async () => {
+  const [shown] = stepsOf(read("examples/cart/README.md"));
+  const { stdout } = await promisify(execFile)("sh", ["-c", shown?.command ?? "false"], {
+    cwd: PROJECT,
+  });
+  expect(stdout.trim()).toBe(shown?.output.trim());
 });
 
 test("the property finds and shrinks the double charge, and passes after the fix", async () => {
