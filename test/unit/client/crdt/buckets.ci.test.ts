@@ -52,17 +52,18 @@ test("a retry with the write id of its error counts once, however many changes c
     const carts = cluster.clientOf("n1").counts(bucket);
     await cluster.delay("n1", "n2", 400);
     await cluster.delay("n1", "n3", 400);
-    const errors: KvError[] = [];
-    // One of these timeouts ends after the write has begun, and before it is acknowledged.
-    for (let timeoutMs = 600; timeoutMs <= 1_400; timeoutMs += 200) {
-      await carts.add("ada", "apples", { timeoutMs }).catch((error: KvError) => errors.push(error));
-    }
-    await cluster.heal();
-    await cluster.converge();
-    expect(errors.map(({ outcome }) => outcome)).toContain("unknown");
-    for (let i = 0; i < 35; i++) await cluster.client.counts(bucket).add("ada", "pears");
-    for (const { data } of errors) await carts.add("ada", "apples", { writeId: data.writeId });
-    expect(plain(await carts.get("ada"))).toEqual({ apples: 5, pears: 35 });
+    const failing = carts.add("ada", "apples").catch((error: unknown) => error);
+    // By now the read has ended, and the write has begun.
+    await new Promise((resolve) => setTimeout(resolve, 600));
+    await cluster.loseResponses();
+    const { outcome, data } = (await failing) as KvError;
+    expect(outcome).toBe("unknown");
+    await cluster.recover();
+    const other = cluster.client.counts(bucket);
+    expect(plain(await other.get("ada"))).toEqual({ apples: 1 });
+    for (let i = 0; i < 35; i++) await other.add("ada", "pears");
+    await carts.add("ada", "apples", { writeId: data.writeId });
+    expect(plain(await carts.get("ada"))).toEqual({ apples: 1, pears: 35 });
   }));
 
 test("a change keeps the expiry, and an expired cart starts afresh", () =>

@@ -3,9 +3,12 @@ import { expect, test } from "vitest";
 import { agreesWithModel, largestCart } from "./faults.ts";
 import { differences } from "./model.ts";
 
-test.for([1, 2] as const)("under faults, all clients read what the model allows (R=W=%i)", async (n) => {
-  await expect(fc.assert(agreesWithModel(n), { numRuns: 60 })).resolves.toBeUndefined();
-});
+test.for([1, 2] as const)(
+  "under faults, all clients read what the model allows (R=W=%i)",
+  async (n) => {
+    await expect(fc.assert(agreesWithModel(n), { numRuns: 60 })).resolves.toBeUndefined();
+  },
+);
 
 test.for([true, false])(
   "after 10,000 changes by 1,000 clients and 40 restarts, a cart of ten items is under 4 KiB (new names: %s)",

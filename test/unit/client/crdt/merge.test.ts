@@ -70,8 +70,8 @@ test.for([
 });
 
 test("a slow removal counts although an old tombstone of its item was due to be dropped", () => {
-  const churn = Array.from("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ", (item) => `a+${item} a-${item}`);
-  const [early, late] = [churn.slice(0, 26).join(" "), churn.slice(26).join(" ")];
-  const steps = `a+x a-x a* a* ${early} a* a+x a+x a>c c-x ${late} a* a+x a* a>c`;
+  // With these 31, x has the oldest of 32 tombstones. Removing y then makes one too many.
+  const churn = Array.from("0123456789ABCDEFGHIJKLMNOPQRSTU", (item) => `a+${item} a-${item}`);
+  const steps = `a+y a+x a-x a* ${churn.join(" ")} a* a+x a+x a>c c-x a-y a* a+x a* a>c`;
   expect(contentAfter("counts", steps)).toBe("x");
 });
