@@ -1,4 +1,4 @@
-// The state of a set or a map of counts. docs/design/024-sets-and-counts.md explains it.
+// The state of a set or a map of counts. docs/design/025-sets-and-counts.md explains it.
 //
 // In principle, every added unit has a unique tag, and a removal takes the tags that its caller has read. A set is a map
 // of counts whose additions first remove the item. To stay small, a state lists only its latest changes one by one, and

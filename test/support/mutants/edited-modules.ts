@@ -13,7 +13,11 @@ import { MUTANTS } from "./table.ts";
  * nothing proves nothing.
  */
 export function editedModules(mutant: string): ReadonlyMap<string, string> {
-  const definition = MUTANTS.get(mutant) ?? CLIENT_MUTANTS.get(mutant) ?? CRDT_MUTANTS.get(mutant) ?? GRANT_MUTANTS.get(mutant);
+  const definition =
+    MUTANTS.get(mutant) ??
+    CLIENT_MUTANTS.get(mutant) ??
+    CRDT_MUTANTS.get(mutant) ??
+    GRANT_MUTANTS.get(mutant);
   if (definition === undefined) throw new Error(`there is no mutant '${mutant}'`);
   const edited = new Map<string, string>();
   for (const { file, find, replace } of [definition, ...(definition.also ?? [])]) {
