@@ -114,20 +114,29 @@ class Run {
   async #relay(): Promise<void> {
     const cluster = this.#cluster;
     const first = this.#below(this.#members.length);
-    const [a, b, witness] = [0, 1, 2].map((i) => this.#members[(first + i) % this.#members.length]) as [VirtualNode, VirtualNode, VirtualNode];
+    const [a, b, witness] = [0, 1, 2].map(
+      (i) => this.#members[(first + i) % this.#members.length],
+    ) as [VirtualNode, VirtualNode, VirtualNode];
     const without = async (node: VirtualNode, work: () => Promise<unknown>): Promise<void> => {
       cluster.silence([node]);
       await work();
       cluster.unsilence([node]);
       await cluster.time.advance(TIMEOUT_MS);
     };
-    const onEachKey = (work: (key: string) => Promise<unknown>) => () => cluster.run(Promise.all(KEYS.map(work)));
-    await without(a, onEachKey(async (key) => {
-      await this.#update(key, await this.#read(key));
-      await this.#update(key, await this.#read(key));
-      await this.#read(key);
-    }));
-    await without(b, onEachKey((key) => this.#update(key, undefined)));
+    const onEachKey = (work: (key: string) => Promise<unknown>) => () =>
+      cluster.run(Promise.all(KEYS.map(work)));
+    await without(
+      a,
+      onEachKey(async (key) => {
+        await this.#update(key, await this.#read(key));
+        await this.#update(key, await this.#read(key));
+        await this.#read(key);
+      }),
+    );
+    await without(
+      b,
+      onEachKey((key) => this.#update(key, undefined)),
+    );
     if (this.#below(2) === 0) {
       await this.#wipe(witness);
       await cluster.untilInSync();
@@ -139,7 +148,9 @@ class Run {
 
   async #wipe(node: VirtualNode): Promise<void> {
     // A second lost disk needs an operator unless the first has its vote back.
-    await this.#cluster.time.runUntil(() => this.#members.every(({ resync }) => resync === undefined));
+    await this.#cluster.time.runUntil(() =>
+      this.#members.every(({ resync }) => resync === undefined),
+    );
     node.kill();
     node.disk = new SimulatedDisk();
     await this.#restart(node);
@@ -338,7 +349,11 @@ class Run {
       assert.equal(texts.get(id)?.trim(), text.trim(), `${id} was read, so it is in the history`);
     this.counts.seen = this.#seen.size;
     const replaced = versions.flatMap(({ version }) => this.#conditions.get(version.writeId) ?? []);
-    assert.equal(new Set(replaced).size, replaced.length, "only one write replaces a strong version");
+    assert.equal(
+      new Set(replaced).size,
+      replaced.length,
+      "only one write replaces a strong version",
+    );
     for (const { key, user, valueBytes, version } of versions) {
       const { content, writeId } = version;
       assert.ok(this.#keys.includes(utf8Text(key) ?? ""), "only keys that were written are listed");
