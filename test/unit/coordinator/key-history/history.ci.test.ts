@@ -260,6 +260,34 @@ test("a delete of one sibling is a version, and repeating it adds none", async (
   expect(await cluster.run(snapshotOf(node, "k", await moment(cluster)))).toEqual({ k: "theirs" });
 });
 
+test("a tree exchange brings the entries that a replica has missed, without the scrub", async () => {
+  const cluster = await open({}, { antiEntropyKeysPerSecond: 1, antiEntropyEveryMs: 3_600_000 });
+  const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+  // Enough for a tree with leaves, whose keys are found through the slot index.
+  for (let i = 0; i < 3; i++)
+    await cluster.run(Promise.all(Array.from({ length: 100 }, () => n1.put("k", "v"))));
+  await cluster.time.advance(100);
+  await cluster.run(n3.stop());
+  await write(cluster, "k", ["a", "b", "c"]);
+  await restart(cluster, n3);
+  await cluster.time.advance(20_000);
+  expect([n2, n3].map(historyRecords)).toEqual([302, 302]);
+  expect(n3.telemetry.lines.filter(({ level }) => level === "warn")).toEqual([]);
+});
+
+test("a higher W is in effect only once the entries are on all replicas too", async () => {
+  const cluster = await open({});
+  const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+  cluster.cut([n3], [n1, n2]);
+  await write(cluster, "k", ["a", "b", "c"]);
+  cluster.heal([n3], [n1, n2]);
+  await cluster.untilConnected();
+  const properties = { r: 1, w: 3 };
+  await cluster.run(n1.change({ kind: "put", name: DEFAULT_BUCKET, properties, expect: "present" }));
+  await cluster.time.runUntil(() => !n1.clusterConfig.buckets.get(DEFAULT_BUCKET)?.transition);
+  expect(cluster.nodes.map(historyRecords)).toEqual([2, 2, 2]);
+});
+
 test("the history needs the finalisation of 0.13.0", () => {
   const config = clusterConfigOf([parseNodeId("n1")]);
   const turnOn = (release: string): unknown =>
@@ -325,8 +353,8 @@ test("a strong key with many versions is paged, read at any moment, and purged",
   const versions = await cluster.run(versionsOf(node, "k", { limit: 250, withValues: false }));
   expect(versions.map(({ version }) => version.timestamp)).toEqual(timestamps.toReversed());
   await cluster.time.advance(1_000);
-  for (const [i, at] of timestamps.entries())
-    if (i % 299 === 0) expect(await cluster.run(snapshotOf(node, "k", at))).toEqual({ k: `${i}` });
+  for (const [i, at] of [...timestamps.entries()].filter(([each]) => each % 299 === 0))
+    expect(await cluster.run(snapshotOf(node, "k", at))).toEqual({ k: `${i}` });
   expect(await cluster.run(purge(node, "k"))).toBe(1_199);
   expect(await textsOf(cluster, "k")).toEqual(["1199"]);
 });
