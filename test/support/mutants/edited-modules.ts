@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { PROJECT } from "../project.ts";
 import { CLIENT_MUTANTS } from "./client.ts";
+import { CRDT_MUTANTS } from "./crdt.ts";
 import { GRANT_MUTANTS } from "./grants.ts";
 import { KEY_HISTORY_MUTANTS } from "./key-history.ts";
 import { MUTANTS } from "./table.ts";
@@ -16,6 +17,7 @@ export function editedModules(mutant: string): ReadonlyMap<string, string> {
   const definition =
     MUTANTS.get(mutant) ??
     CLIENT_MUTANTS.get(mutant) ??
+    CRDT_MUTANTS.get(mutant) ??
     GRANT_MUTANTS.get(mutant) ??
     KEY_HISTORY_MUTANTS.get(mutant);
   if (definition === undefined) throw new Error(`there is no mutant '${mutant}'`);

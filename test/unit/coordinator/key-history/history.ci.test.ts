@@ -283,7 +283,9 @@ test("a higher W is in effect only once the entries are on all replicas too", as
   cluster.heal([n3], [n1, n2]);
   await cluster.untilConnected();
   const properties = { r: 1, w: 3 };
-  await cluster.run(n1.change({ kind: "put", name: DEFAULT_BUCKET, properties, expect: "present" }));
+  await cluster.run(
+    n1.change({ kind: "put", name: DEFAULT_BUCKET, properties, expect: "present" }),
+  );
   await cluster.time.runUntil(() => !n1.clusterConfig.buckets.get(DEFAULT_BUCKET)?.transition);
   expect(cluster.nodes.map(historyRecords)).toEqual([2, 2, 2]);
 });

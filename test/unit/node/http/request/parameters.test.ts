@@ -23,6 +23,7 @@ const DEFAULTS = {
   lease: false,
   values: false,
   metadata: false,
+  count: false,
   reverse: false,
   removesTtl: false,
   dead: false,
