@@ -77,7 +77,8 @@ export interface ScanBounds {
   readonly bytesMax: number;
   /**
    * All intact values of the range are ASCII, and others may come back changed. LevelDB's binding can then pass them
-   * as text, instead of allocating a buffer for each, which is an eighth of the cost of a listing.
+   * as text, instead of allocating a buffer for each, which is an eighth of the cost of a listing. It then does the
+   * same for keys that are UTF-8.
    */
   readonly hasAsciiValues?: boolean | undefined;
 }

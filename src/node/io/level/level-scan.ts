@@ -1,3 +1,4 @@
+import { isUtf8 } from "node:buffer";
 import type { Iterator, IteratorOptions, Level } from "level";
 import type { KeyPage, ScanBounds, ScanRange, StoragePage } from "../../../ports/storage.ts";
 import { storageError } from "./level-errors.ts";
@@ -9,6 +10,8 @@ import { openIterators } from "./snapshot-gate.ts";
 const KEYS_AT_ONCE = 1_000;
 /** More than the keys of any page, so that only the entry limit ends a read. */
 const PAGE_KEYS_BYTES = 2 ** 30;
+/** Keys come back as text, while the bounds of the range stay bytes, which the binding accepts in any format. */
+const TEXT_KEYS = { name: "text-keys", format: "utf8", encode: same, decode: same } as const;
 
 type Database = Level<Uint8Array, Uint8Array>;
 type Entry = StoragePage["entries"][number];
@@ -86,14 +89,18 @@ interface IteratorPage extends StoragePage {
 async function readPage(
   db: Database,
   { gt, lt, reverse }: Range,
-  { entriesMax, bytesMax, hasAsciiValues }: ScanBounds,
+  bounds: ScanBounds,
+  // A scan that continues from a binary key will probably find more of them.
+  triesTextKeys = bounds.hasAsciiValues === true && isUtf8(reverse ? lt : gt),
 ): Promise<IteratorPage> {
+  const { entriesMax, bytesMax, hasAsciiValues } = bounds;
   const entries: Entry[] = [];
   // Two more than the page may have: see scanLevelKeys.
-  const iterator = iteratorOf<Uint8Array | string>(db, {
+  const iterator = iteratorOf<Uint8Array | string, Uint8Array | string>(db, {
     gt,
     lt,
     reverse,
+    keyEncoding: triesTextKeys ? TEXT_KEYS : undefined,
     valueEncoding: hasAsciiValues === true ? "utf8" : undefined,
     highWaterMarkBytes: bytesMax,
     limit: entriesMax + 2,
@@ -105,8 +112,12 @@ async function readPage(
       if (taken.length === 0)
         return { entries, ended: true, damaged: false, hasIteratorEnded: true };
       for (const [key, value] of taken) {
-        entries.push({ key, value: typeof value === "string" ? Buffer.from(value) : value });
-        bytes += key.length + value.length;
+        // Bytes that are not UTF-8 have become replacement characters.
+        if (typeof key === "string" && key.includes("\uFFFD"))
+          return await readPage(db, { gt, lt, reverse }, bounds, false);
+        const entry = { key: bytesOf(key), value: bytesOf(value) };
+        entries.push(entry);
+        bytes += entry.key.length + entry.value.length;
       }
       if (entries.length > entriesMax) {
         // One entry too many shows that more follow. It is dropped, after one more step has ended the iterator.
@@ -119,6 +130,15 @@ async function readPage(
   } finally {
     await iterator.close();
   }
+}
+
+function bytesOf(data: Uint8Array | string): Uint8Array {
+  return typeof data === "string" ? Buffer.from(data) : data;
+}
+
+/** The types of `level` do not allow for an encoding that passes both text and bytes. */
+function same(data: Uint8Array | string): string {
+  return data as string;
 }
 
 /** Takes the entries one by one, so that an error at the end loses none of them. */
@@ -166,10 +186,10 @@ async function isIntact(
 }
 
 /** `openIterators` releases the snapshot at once, so that a long scan does not hold one. The view stays fixed. */
-function iteratorOf<Value = Uint8Array>(
+function iteratorOf<Key = Uint8Array, Value = Uint8Array>(
   db: Database,
-  options: IteratorOptions<Uint8Array, Value>,
-): Iterator<Database, Uint8Array, Value> {
+  options: IteratorOptions<Key, Value>,
+): Iterator<Database, Key, Value> {
   return openIterators(db, (snapshot) => db.iterator({ ...options, snapshot }));
 }
 
