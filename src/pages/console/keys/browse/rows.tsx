@@ -33,7 +33,7 @@ export function Rows({ bucket, place, listed, nothing, isEndless = false }: Rows
           Previous page
         </button>
       )}
-      {pages.length > 0 && rowCount === 0 && !hasMore && (
+      {pages.length > 0 && rowCount === 0 && !hasMore && error === null && (
         <p class="nothing soft">{rowsBefore > 0 ? "There are no further keys." : nothing}</p>
       )}
       <ul ref={element} class="rows" onKeyDown={moveByArrows}>
