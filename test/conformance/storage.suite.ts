@@ -231,9 +231,16 @@ export function storageSuite(name: string, makeLocation: () => Promise<StorageLo
     test("a scan of ASCII values keeps every byte of its keys and bounds", async () => {
       const keys = ["6100", "61c3bc", "62efbbbf", "63efbfbd", "64eda080", "64ff", "65"];
       const bytesOf = (text: string): Uint8Array => Buffer.from(text, "hex");
-      await storage.batch(keys.map((key) => ({ key: bytesOf(key), value: utf8("v") })), SYNC);
+      await storage.batch(
+        keys.map((key) => ({ key: bytesOf(key), value: utf8("v") })),
+        SYNC,
+      );
       const bounds = { entriesMax: 100, bytesMax: MiB, hasAsciiValues: true };
-      for (const [before, count] of [["62ff", 3], ["64ee", 5], ["ff", 7]] as const) {
+      for (const [before, count] of [
+        ["62ff", 3],
+        ["64ee", 5],
+        ["ff", 7],
+      ] as const) {
         const page = await storage.scan({ after: utf8("a"), before: bytesOf(before) }, bounds);
         expect(page.entries.map(({ key }) => hex(key))).toEqual(keys.slice(0, count));
       }
