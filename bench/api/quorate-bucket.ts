@@ -2,7 +2,8 @@ import type { KvClient, WriteResult } from "../../src/client/client.ts";
 import { valueOf } from "../clients/store.ts";
 import { BUCKETS, inBatches, TTL_SECONDS, type Bucket, type BucketName } from "./bucket.ts";
 
-export function quorateBucket(client: KvClient, bucket: BucketName): Bucket {
+/** @param bulkClient for a call on many keys, which a client without `autoBatch` would send one by one */
+export function quorateBucket(client: KvClient, bucket: BucketName, bulkClient = client): Bucket {
   const written = new Map<string, WriteResult>();
   const contextOf = (key: string): object =>
     BUCKETS[bucket].mode === "siblings" && written.has(key)
@@ -35,7 +36,7 @@ export function quorateBucket(client: KvClient, bucket: BucketName): Bucket {
       return (await client.listPage(page)).keys.length;
     },
     count: () => client.countKeys({ bucket }),
-    deletePrefix: async (prefix) => (await client.deletePrefix(prefix, { bucket })).deleted,
+    deletePrefix: async (prefix) => (await bulkClient.deletePrefix(prefix, { bucket })).deleted,
     position: async () => (await client.changesPage(bucket, { since: "now" })).cursor,
     async *changes(since, signal) {
       for await (const { key } of client.changes(bucket, { since, signal, values: true }))

@@ -63,13 +63,14 @@ export async function startQuorateServers(main: string, nodes: number): Promise<
   return {
     connect(scope) {
       const client = scope.resources.use(unbatchedClient(urls));
+      const bulkClient = scope.resources.use(new KvClient({ endpoints: urls, timeoutMs: CALL_TIMEOUT_MS }));
       return {
         ...scope,
         client,
         main,
         urls,
         pids: members.map(({ pid }) => pid),
-        bucket: (name) => quorateBucket(client, name),
+        bucket: (name) => quorateBucket(client, name, bulkClient),
         async restart() {
           await Promise.all(members.map((node) => node.kill()));
           await cluster.recoverNodes();
