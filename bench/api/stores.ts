@@ -63,7 +63,9 @@ export async function startQuorateServers(main: string, nodes: number): Promise<
   return {
     connect(scope) {
       const client = scope.resources.use(unbatchedClient(urls));
-      const bulkClient = scope.resources.use(new KvClient({ endpoints: urls, timeoutMs: CALL_TIMEOUT_MS }));
+      const bulkClient = scope.resources.use(
+        new KvClient({ endpoints: urls, timeoutMs: CALL_TIMEOUT_MS }),
+      );
       return {
         ...scope,
         client,
