@@ -38,7 +38,7 @@ export function ineffectiveFlags(command: Command, env: Env): string | undefined
     const ineffective = typed(["profile", ...FOR_TLS]);
     return ineffective === "" ? undefined : `${ineffective} has no effect on \`kv ${path}\``;
   }
-  if (names.some((one) => WITHOUT_NODES.has(one)) || isOfFile) {
+  if (WITHOUT_NODES.has(names.at(-2) ?? "") || isOfFile) {
     const ineffective = typed(CONNECTION);
     if (ineffective === "") return undefined;
     const isMistaken = name === "serve" && typed(FOR_SAFETY) !== "";

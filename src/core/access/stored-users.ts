@@ -42,11 +42,11 @@ export function storedUsersJson({ revision, users }: StoredUsers): object {
   return { revision, users: usersJson(users) };
 }
 
-/** @throws KvError `option-invalid` */
-export function parseStoredUsers(json: unknown): StoredUsers {
+/** @param known as for {@link parseUsersJson}. @throws KvError `option-invalid` */
+export function parseStoredUsers(json: unknown, known?: StoredUsers): StoredUsers {
   const fields = fieldsOf(json);
   const revision = parseRevision(fields?.get("revision"));
-  return { revision, users: parseUsersJson(fields?.get("users")) };
+  return { revision, users: parseUsersJson(fields?.get("users"), known?.users) };
 }
 
 /** @throws KvError `option-invalid` */

@@ -1,7 +1,7 @@
 import { hex, utf8 } from "../encoding/bytes.ts";
 import { KvError, excerpt, messageOf } from "../errors.ts";
 import { parseFileJson, repeatedNames, withoutExcerpt } from "../encoding/file-json.ts";
-import { Mac } from "../encoding/hash.ts";
+import { hash64, Mac } from "../encoding/hash.ts";
 import { isBucketName, type BucketName } from "../ids.ts";
 import { accessOf, bucketGrant, parseGrant, partsOf, type Access, type Grant } from "./grants.ts";
 
@@ -54,6 +54,13 @@ const FIELDS: ReadonlySet<string> = new Set([
   "tokenSha256",
   "requestsPerSecond",
 ]);
+
+/** A user as JSON. */
+type Entry = Readonly<Record<string, unknown>>;
+
+// Each change of the cluster configuration handles all users, of which few differ. The others keep their objects.
+const ENTRIES = new WeakMap<User, Entry>();
+const DIGESTS = new WeakMap<User, string>();
 
 /** Printable ASCII, without a space at either end. */
 export function isUserName(name: string): boolean {
@@ -137,13 +144,32 @@ export function repeatWarnings(text: string): readonly string[] {
   });
 }
 
-/** The inverse of {@link usersJson}. @throws KvError `option-invalid` */
-export function parseUsersJson(users: unknown): Users {
+/**
+ * The inverse of {@link usersJson}.
+ * @param known those of them that are unchanged are reused, which is several times cheaper than parsing
+ * @throws KvError `option-invalid`
+ */
+export function parseUsersJson(users: unknown, known?: Users): Users {
   const parsed = new Map<string, User>();
   const entries = fieldsOf(users, "users");
-  for (const name of Object.keys(entries)) parsed.set(name, parseUser(name, entries[name]));
+  for (const name of Object.keys(entries)) {
+    const [old, entry] = [known?.get(name), entries[name]];
+    const isSame = old !== undefined && isSameEntry(userJson(old), fieldsOf(entry, `'${name}'`));
+    parsed.set(name, isSame ? old : parseUser(name, entry));
+  }
   checkTokensDiffer(parsed);
   return parsed;
+}
+
+function isSameEntry(known: Entry, entry: Entry): boolean {
+  for (const field in entry) if (!FIELDS.has(field)) return false;
+  for (const field of FIELDS) {
+    const [one, other] = [known[field], entry[field]];
+    if (one === other) continue;
+    if (!Array.isArray(one) || !Array.isArray(other) || one.length !== other.length) return false;
+    if (one.some((item, at) => item !== other[at])) return false;
+  }
+  return true;
 }
 
 /** @throws KvError `option-invalid` */
@@ -174,11 +200,16 @@ export function usersJson(users: Users): object {
  * one that ignored the field would grant all buckets. The short form is used wherever it fits, so that they still
  * read every other user, and compute the same fingerprint.
  */
-export function userJson(user: User): object {
-  const { role, grants, tokenSha256, requestsPerSecond } = user;
-  return hasShortForm(user)
-    ? { role, buckets: bucketsOfRole(user), tokenSha256, requestsPerSecond }
-    : { grants, tokenSha256, requestsPerSecond };
+export function userJson(user: User): Entry {
+  let entry = ENTRIES.get(user);
+  if (entry === undefined) {
+    const { role, grants, tokenSha256, requestsPerSecond } = user;
+    entry = hasShortForm(user)
+      ? { role, buckets: bucketsOfRole(user), tokenSha256, requestsPerSecond }
+      : { grants, tokenSha256, requestsPerSecond };
+    ENTRIES.set(user, entry);
+  }
+  return entry;
 }
 
 /** A user as listings show it: without the hash of its token. */
@@ -214,13 +245,29 @@ export function listedUsers(users: Users): ListedUser[] {
  * them, because checking a guess requires the cluster secret.
  */
 export function usersFingerprint(users: Users, secret: string): string {
-  const sorted = new Map<string, User>();
-  for (const user of [...users.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
-    sorted.set(user.name, { ...user, grants: user.grants?.toSorted() });
+  const short: User[] = [];
+  const digests: string[] = [];
+  for (const user of users.values()) {
+    if (hasShortForm(user)) short.push(withSortedGrants(user));
+    else digests.push(digestOf(user));
   }
+  const sorted = short.toSorted((a, b) => (a.name < b.name ? -1 : 1));
   // The prefix separates this MAC from others that are made with the cluster secret.
-  const text = `users\n${usersText(sorted)}`;
+  const text = `users\n${usersText(new Map(sorted.map((user) => [user.name, user])))}${digests.toSorted().join("")}`;
   return hex(new Mac(secret).of([utf8(text)])).slice(0, FINGERPRINT_DIGITS);
+}
+
+function digestOf(user: User): string {
+  let digest = DIGESTS.get(user);
+  if (digest === undefined) {
+    digest = hash64(JSON.stringify([user.name, userJson(withSortedGrants(user))]));
+    DIGESTS.set(user, digest);
+  }
+  return digest;
+}
+
+function withSortedGrants(user: User): User {
+  return { ...user, grants: user.grants?.toSorted() };
 }
 
 /** The inverse of {@link userJson}. @throws KvError `option-invalid` */

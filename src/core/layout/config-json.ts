@@ -17,7 +17,7 @@ import { parseReplacements } from "./replacements.ts";
 import { parseDirectoryIds, parseVoters } from "./voters.ts";
 import type { Mirror } from "../mirror/mirror.ts";
 import type { QuorumTransition } from "../buckets/quorum-transition.ts";
-import { parseStoredUsers, storedUsersJson } from "../access/stored-users.ts";
+import { parseStoredUsers, storedUsersJson, type StoredUsers } from "../access/stored-users.ts";
 
 // Converts the cluster configuration to and from the JSON that nodes store and exchange. Earlier releases read the same
 // JSON during an upgrade, so field names never change, and a newer field is omitted until it is used.
@@ -146,10 +146,15 @@ export function propertiesJson(
  * @param known the caller's layout, which is reused if the JSON describes the same one or has none. Only JSON of the
  *   first epoch has none. A caller in a later epoch then gets the wrong layout, but `ConfigManager.adopt` ignores that
  *   configuration, because it is older than the caller's.
+ * @param knownUsers the caller's, of which the unchanged ones are reused
  * @returns undefined if a required field is missing, or a validated field has the wrong form
  * @throws KvError for an invalid name, id or bucket property; `directory-refused` if this release cannot use the JSON
  */
-export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig | undefined {
+export function parseClusterConfig(
+  json: unknown,
+  known: Layout,
+  knownUsers?: StoredUsers,
+): ClusterConfig | undefined {
   const fields = fieldsOf(json);
   if (fields === undefined) return undefined;
   const layoutFields = fieldsOf(fields.get("layout"));
@@ -172,7 +177,7 @@ export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig 
     removed: new Set(removed.map((name: unknown) => parseBucketName(String(name)))),
     ...(removedSegments.size > 0 && { removedSegments }),
     ...(mirrors.size > 0 && { mirrors }),
-    ...(fields.has("access") && { access: parseStoredUsers(fields.get("access")) }),
+    ...(fields.has("access") && { access: parseStoredUsers(fields.get("access"), knownUsers) }),
     ...laterFields,
   };
 }

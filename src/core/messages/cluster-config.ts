@@ -100,10 +100,15 @@ export function decodeConfigResponse(
  * Validates a received `document`.
  *
  * @param layout reused if the JSON describes the same layout, or none (which means the cluster's first)
+ * @param users the unchanged ones are reused
  * @throws DecodeError, for example if a newer release wrote the configuration
  */
-export function readClusterConfig(json: unknown, layout: Layout): ClusterConfig {
-  const clusterConfig = withDecodeErrors(() => parseClusterConfig(json, layout));
+export function readClusterConfig(
+  json: unknown,
+  layout: Layout,
+  users?: ClusterConfig["access"],
+): ClusterConfig {
+  const clusterConfig = withDecodeErrors(() => parseClusterConfig(json, layout, users));
   if (clusterConfig === undefined) throw new DecodeError("invalid cluster configuration");
   return clusterConfig;
 }

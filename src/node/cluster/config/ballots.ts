@@ -87,7 +87,8 @@ export class Ballots {
   /** Stores a decided configuration. */
   async #take(request: TakeRequest): Promise<ConfigVote> {
     const { coordinators, configManager, membership } = this.#modules;
-    const clusterConfig = readClusterConfig(request.document, configManager.current.layout);
+    const { access, layout } = configManager.current;
+    const clusterConfig = readClusterConfig(request.document, layout, access);
     await configManager.adopt(clusterConfig);
     const granted = configManager.current.version >= clusterConfig.version;
     // Nodes may use the previous configuration until their leases on it expire. So that the proposer can wait for

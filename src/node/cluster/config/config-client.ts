@@ -41,7 +41,7 @@ export class ConfigClient {
       // here. This node may have moved to a later layout during the request, so that case uses the one from before.
       const { layout } =
         fieldsOf(json)?.has("layout") === true ? this.#modules.clusterConfig() : before;
-      return { kind: "ok", value: readClusterConfig(json, layout) };
+      return { kind: "ok", value: readClusterConfig(json, layout, before.access) };
     } catch (error) {
       if (error instanceof DecodeError) return { kind: "unknown", reason: "damaged-answer" };
       throw error;

@@ -122,7 +122,7 @@ export class MajorityChanges {
       const isOwnProposal = accepted === undefined;
       const next = isOwnProposal
         ? changedConfig(base, change, this.#unreachable(base))
-        : readClusterConfig(accepted.document, base.layout);
+        : readClusterConfig(accepted.document, base.layout, base.access);
       // The change has no effect, or has been made already.
       if (next === base) return base;
       // From here on, a failure can no longer report that the requested change was not made.
@@ -173,7 +173,7 @@ export class MajorityChanges {
       .toSorted((a, b) => b.version - a.version)[0]?.decided;
     if (decided !== undefined) {
       try {
-        await configManager.adopt(readClusterConfig(decided, base.layout));
+        await configManager.adopt(readClusterConfig(decided, base.layout, base.access));
       } catch (error) {
         attempt.failures = voteErrorText(error);
         throw failureOf(attempt);

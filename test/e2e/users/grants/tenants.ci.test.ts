@@ -336,7 +336,8 @@ describe("a service manages tenants", () => {
     expect(await printed(run("user check acme read:carts/acme/1"))).toBe(
       "yes: by the grant write:carts/acme/",
     );
-    expect(await run("user check acme read:carts/acme-corp/1")).toMatchObject({ exitCode: 9 });
+    const refused = await run(`user check acme read:carts/acme-corp/1 -e ${n1.url}`);
+    expect(refused).toMatchObject({ exitCode: 9, stderr: "" });
     expect(await run(`bucket rm ${bucket} --yes`)).toMatchObject(exitWith(4, "granted to 'acme'"));
   });
 });

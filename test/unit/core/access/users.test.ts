@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import {
   usersFingerprint,
   parseUsers,
+  parseUsersJson,
   repeatWarnings,
   usersText,
 } from "../../../../src/core/access/users.ts";
@@ -39,6 +40,29 @@ describe("the users file", () => {
       expect(written(grants)).toEqual({ users: { a: { grants } } });
   });
 
+  test("reuses a known user only if its entry is unchanged", () => {
+    const known = parseUsersJson(entries);
+    const { acme, shop } = entries;
+    for (const changed of [
+      {},
+      { shop: { role: "writer", tokenSha256: HASH } },
+      { shop: { ...shop, role: "reader" } },
+      { shop: { ...shop, buckets: ["other"] } },
+      { shop: { ...shop, tokenSha256: "1f".repeat(32) } },
+      { everywhere: { role: "writer", buckets: [] } },
+      { acme: { grants: acme.grants.slice(0, 1) } },
+      { acme: { ...acme, requestsPerSecond: 1 } },
+    ]) {
+      const json = structuredClone({ ...entries, ...changed });
+      const parsed = parseUsersJson(json, known);
+      expect(parsed).toEqual(parseUsersJson(json));
+      expect([...known.keys()].filter((name) => parsed.get(name) !== known.get(name))).toEqual(
+        Object.keys(changed),
+      );
+    }
+    expect(() => parseUsersJson({ acme: { ...acme, denies: [] } }, known)).toThrow("unknown field");
+  });
+
   test("has a fingerprint that ignores order but changes with the users or the secret", () => {
     const fingerprint = (users: object, secret = "s") =>
       usersFingerprint(parseUsers(usersFile(users)), secret);
@@ -56,7 +80,9 @@ describe("the users file", () => {
       fingerprint({ a }),
       fingerprint({ a, b }, "t"),
     ];
-    expect(new Set(others).size).toBe(4);
+    const granted = (...grants: string[]) => fingerprint({ a, b: { grants } });
+    expect(granted("read:x/a/", "read:y")).toBe(granted("read:y", "read:x/a/"));
+    expect(new Set([...others, granted("read:x/a/"), granted("read:x/b/")]).size).toBe(6);
   });
 
   test.each([
