@@ -87,6 +87,6 @@ test.skipIf(!needs("chromium"))("the console lists the users", async () => {
   page.setDefaultTimeout(60_000);
   await page.goto(`${n1.url}/#/cluster`);
   await page.getByRole("link", { name: "Users" }).click();
-  await page.getByRole("row", { name: "shop writer carts, orders token 500" }).waitFor();
+  await page.getByRole("row", { name: "shop writer write:carts write:orders token 500" }).waitFor();
   expect(await accessibilityViolations(page)).toEqual([]);
 });

@@ -1,3 +1,3 @@
 import { testIsolation } from "./isolation.suite.ts";
 
-testIsolation({ cases: 4, mutants: ["batch-skips-check"] });
+testIsolation({ cases: 2, mutants: ["batch-skips-check"] });

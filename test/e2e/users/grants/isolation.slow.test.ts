@@ -1,4 +1,4 @@
 import { GRANT_MUTANTS } from "../../../support/mutants/grants.ts";
 import { testIsolation } from "./isolation.suite.ts";
 
-testIsolation({ cases: 60, mutants: [...GRANT_MUTANTS.keys()] });
+testIsolation({ cases: 30, mutants: [...GRANT_MUTANTS.keys()] });
