@@ -70,8 +70,11 @@ class Readme {
   }
 }
 
-/** @param examples the folder that has the examples when the tests run */
-export function testExampleApplications(examples: () => string): void {
+/**
+ * @param examples the folder that has the examples when the tests run
+ * @param hasCart false for a release from before that example
+ */
+export function testExampleApplications(examples: () => string, { hasCart = true } = {}): void {
   const cluster = useCluster();
   afterEach(() => cluster.processes.recoverNodes());
 
@@ -106,7 +109,7 @@ export function testExampleApplications(examples: () => string): void {
     expect((await fetch(`${readme.urls[0]}/me`, { headers })).status).toBe(401);
   });
 
-  test("cart: ten concurrent additions all count while a node is dead", async () => {
+  test.runIf(hasCart)("cart: ten concurrent additions all count while a node is dead", async () => {
     const readme = await readmeOf("cart");
     await killNodeOf("carts", "ada");
     await readme.run(); // The additions.

@@ -79,6 +79,6 @@ describe.skipIf(!needsCommit(RELEASE_0_12_0))("the programs of the manual of 0.1
   });
 
   describe("the applications", () => {
-    testExampleApplications(() => join(root, "examples"));
+    testExampleApplications(() => join(root, "examples"), { hasCart: false });
   });
 });
